@@ -22,7 +22,7 @@ public sealed class ScriptFunctionTests
     // Runs after the sandbox's files. Returns the names of a script's functions, with "=" before those of C.
     private const string Walk = """
         debug.sethook()
-        function translate(source) return nil, source end
+        function translate(source) return source end
         local names, seen = {}, {}
         local function walk(value, name)
           if type(value) == 'function' then
@@ -296,30 +296,6 @@ public sealed class ScriptFunctionTests
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 10 << 20);
     }
 
-    // Lua's matcher gets only short texts.
-    [Theory]
-    [InlineData("[^,]+")]
-    [InlineData("(%a+)=(%d*)")]
-    [InlineData("()(%d-),")]
-    [InlineData("^a")]
-    [InlineData("%d*")]
-    public void A_pattern_finds_the_same_in_a_short_and_in_a_long_text(string pattern)
-    {
-        string script = $$"""
-            local function matches(text)
-              local all = {text:find('{{pattern}}')}
-              for first, second in text:gmatch('{{pattern}}') do
-                all[#all + 1] = first .. '|' .. tostring(second)
-                if #all == 6 then return table.concat(all, ' ') end
-              end
-            end
-            local text = ('a=1,^a,bc=,23,'):rep(9)
-            return matches(text) == matches(text .. (','):rep(2e6)) and matches(text)
-            """;
-
-        Assert.Matches(@"^\$\d\d", Run(script));
-    }
-
     [Fact]
     public void A_script_cannot_catch_a_failure_of_the_store()
     {
@@ -436,6 +412,13 @@ public sealed class ScriptFunctionTests
     private static string[] FindFunctions()
     {
         using var lua = new Lua();
+
+        // The functions of .NET that scripts get directly.
+        foreach (string name in "find_pattern match_pattern match_each".Split())
+        {
+            Assert.False(lua.DoString($"function {name}() end"));
+        }
+
         foreach (string name in LuaSandbox.Files)
         {
             using var file = new StreamReader(typeof(LuaSandbox).Assembly.GetManifestResourceStream($"{name}.lua")!);

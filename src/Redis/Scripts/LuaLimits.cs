@@ -9,7 +9,7 @@ namespace Diststore.Redis.Scripts;
 
 /// <summary>
 /// Creates an interpreter, and limits its time and memory. Lua raises errors by <c>longjmp</c>, which must not unwind a
-/// frame of .NET. So .NET gets all the memory that it asks for, and only a hook that is written in Lua ends a script.
+/// frame of .NET. So .NET gets all the memory that it asks for, and only a hook that is written in Lua raises an error.
 /// Not thread-safe.
 /// </summary>
 [SuppressMessage("Reliability", "CA1001", Justification = "The interpreter has a finalizer.")]
@@ -45,6 +45,7 @@ internal sealed class LuaLimits
     private bool _isInLua;
     private LuaType _lastCreated;
     private Exception? _failure;
+    private string? _problem; // of the exported function that is returning
 
     public LuaLimits() => _checkingHook = (_, _) => CheckTime();
 
@@ -123,24 +124,25 @@ internal sealed class LuaLimits
     }
 
     /// <summary>
-    /// Returns a function that Lua can call. Its results are nil and the values that <paramref name="function"/>
-    /// pushes, or the message of a <see cref="ScriptException"/>. Any other exception stops the script.
+    /// Returns a function that Lua can call. Its results are the values that <paramref name="function"/> pushes. A
+    /// <see cref="ScriptException"/> becomes an error, which the hook raises at the return. Any other exception stops
+    /// the script.
     /// </summary>
     public LuaFunction Export(Action function) =>
         _ =>
         {
+            bool wasInLua = _isInLua; // false for a hook within a call that .NET has made
             _isInLua = false;
             int arguments = Lua.GetTop();
             try
             {
                 function();
-                Lua.PushNil();
-                Lua.Insert(arguments + 1);
             }
-            catch (ScriptException error)
+            catch (ScriptException error) when (_failure is null)
             {
                 Lua.SetTop(arguments);
-                Lua.PushString(error.Message);
+                _problem = error.Message;
+                Lua.SetHook(_stoppingHook, LuaHookMask.Return, 0);
             }
             catch (Exception exception)
             {
@@ -148,9 +150,23 @@ internal sealed class LuaLimits
                 Stop(exception);
             }
 
-            _isInLua = true;
+            _isInLua = wasInLua;
             return Lua.GetTop() - arguments;
         };
+
+    /// <summary>Returns the text of the error that the hook must raise, and goes back to checking the time.</summary>
+    public string TakeProblem()
+    {
+        // A new hook counts its instructions from zero. So a loop of failing calls would never reach its check.
+        CheckTime();
+        if (_failure is not null)
+        {
+            return "stopped";
+        }
+
+        CheckEvery(_instructionsBetweenChecks);
+        return _problem!;
+    }
 
     /// <summary>Throws the reason if the script must end. Each loop over a script's values calls this.</summary>
     public void ThrowIfStopped()

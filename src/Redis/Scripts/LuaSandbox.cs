@@ -22,7 +22,6 @@ internal sealed class LuaSandbox
     [
         "convert",
         "operators",
-        "patterns",
         "standard",
         "cjson",
         "cmsgpack",
@@ -53,6 +52,13 @@ internal sealed class LuaSandbox
         Export("decode_json", new JsonDecoder(_lua, _limits).Decode);
         Export("pack_msgpack", () => new MessagePackCodec(_lua, _limits).Pack());
         Export("unpack_msgpack", () => new MessagePackCodec(_lua, _limits).Unpack());
+        var patterns = new PatternFunctions(_lua, _limits);
+        Export("find_pattern", patterns.Find);
+        Export("search_pattern", () => patterns.Find(isPlain: false));
+        Export("match_pattern", patterns.Match);
+        Export("match_each", patterns.MatchEach);
+        Export("replace_pattern", patterns.Replace);
+        Export("take_problem", () => _lua.PushString(_limits.TakeProblem()));
         _lua.PushLightUserData(0);
         _lua.SetGlobal("json_null");
         foreach (string name in Files)

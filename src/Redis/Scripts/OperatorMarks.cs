@@ -10,7 +10,8 @@ namespace Diststore.Redis.Scripts;
 /// <remarks>
 /// <c>a * b</c> becomes <c>a * OPERAND ^ b</c>, and likewise <c>a % b</c> and <c>-b</c>. <c>a .. b</c> becomes
 /// <c>a + TEXT .. b + TEXT</c>. Lua's precedence gives each mark exactly one operand, so the pass needs no parser, and
-/// a chain of operators gets no deeper.
+/// a chain of operators gets no deeper. Each mark costs a call. So a quoted string gets none, and neither does the sign
+/// of a constant such as -1.
 /// </remarks>
 internal static class OperatorMarks
 {
@@ -30,6 +31,8 @@ internal static class OperatorMarks
         Level level = default;
         var tokens = new LuaTokens(source);
         int copied = 0; // through the last token that is neither a space nor a comment
+        string previous = "";
+        bool isQuotedOperand = false; // true if the last token is a string, and a whole operand
         while (tokens.MoveNext())
         {
             ReadOnlySpan<byte> token = tokens.Current;
@@ -47,7 +50,10 @@ internal static class OperatorMarks
 
             output.Write(source[copied..tokens.End]);
             copied = tokens.End;
-            if (text is "*" or "%" || (text == "-" && level.Ended == Ended.NoValue))
+            isQuotedOperand = text[0] is '\'' or '"' && previous is ".." or "(" or "," or "=" or "return";
+            previous = text;
+            bool isSign = text == "-" && level.Ended == Ended.NoValue;
+            if (text is "*" or "%" || (isSign && source[copied..] is not [>= (byte)'1' and <= (byte)'9', ..]))
             {
                 output.Write(@"'\0operand'^"u8);
             }
@@ -74,7 +80,7 @@ internal static class OperatorMarks
         output.Write(source[copied..]);
         return output.WrittenSpan.ToArray();
 
-        void MarkText() => output.Write(level.Ended == Ended.NoValue ? [] : @"+'\0text'"u8);
+        void MarkText() => output.Write(level.Ended == Ended.NoValue || isQuotedOperand ? [] : @"+'\0text'"u8);
     }
 
     // Returns whether a token follows an operand of "..", and is not a part of it.

@@ -13,7 +13,7 @@ local MAX_DEPTH = 1000 -- both use the stack of their thread
 local NUMBER_WORDS = { nan = '-0E-000', inf = '1e999', infinity = '1e999' }
 local QUOTE_ESCAPES = { ['\\"'] = '\\u0022', ['\\\\'] = '\\u005c' }
 
-local fail, results_of, type, gsub, min = convert.fail, convert.results_of, type, string.gsub, math.min
+local fail, type, gsub, min = convert.fail, type, string.gsub, math.min
 
 local function with_setting(former, name, value)
   local changed = {}
@@ -42,15 +42,15 @@ local function to_strict_json(text)
 end
 
 local function decode(text, max_depth)
-  local problem, value = decode_json(text, max_depth)
-  if problem then
+  local is_valid, value = pcall(decode_json, text, max_depth)
+  if not is_valid then
     local strict = to_strict_json(text)
     if strict ~= text then
-      problem, value = decode_json(strict, max_depth)
+      is_valid, value = pcall(decode_json, strict, max_depth)
     end
   end
-  if problem then
-    fail('Expected valid JSON: %s', problem)
+  if not is_valid then
+    fail('Expected valid JSON: %s', value)
   end
   return value
 end
@@ -71,10 +71,10 @@ local function new_library()
   end
 
   function cjson.encode(value)
-    return results_of(encode_json(
+    return encode_json(
       value, min(own.encode_max_depth, MAX_DEPTH), own.encode_invalid_numbers, own.encode_sparse_array,
       string.format, own.encode_number_precision
-    ))
+    )
   end
 
   function cjson.decode(text)

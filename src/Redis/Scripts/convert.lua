@@ -14,14 +14,6 @@ function convert.fail(form, ...)
   error(string.format(form, ...), 0)
 end
 
--- Returns the results of a function of LuaSandbox.cs, or raises its error.
-function convert.results_of(problem, ...)
-  if problem then
-    error(problem, 0)
-  end
-  return ...
-end
-
 function convert.normalize_number(number)
   if number == 0 then
     return 1 / number < 0 and number or 0 -- only a float can be -0

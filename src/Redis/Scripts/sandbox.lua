@@ -54,7 +54,7 @@ local redis = {
 }
 
 function redis.call(...)
-  local _, reply, has_failed = execute(protocol, ...)
+  local reply, has_failed = execute(protocol, ...)
   if has_failed then
     error(reply)
   end
@@ -62,8 +62,7 @@ function redis.call(...)
 end
 
 function redis.pcall(...)
-  local _, reply = execute(protocol, ...)
-  return reply
+  return (execute(protocol, ...))
 end
 
 function redis.setresp(version)
@@ -77,7 +76,7 @@ function redis.sha1hex(...)
   if select('#', ...) ~= 1 then
     fail('wrong number of arguments')
   end
-  return convert.results_of(sha1hex(convert.text(... or '')))
+  return sha1hex(convert.text(... or ''))
 end
 
 function redis.status_reply(text)
@@ -258,7 +257,7 @@ local function load_source(source, name)
     return nil, 'a script may have the word break at most ' .. MAX_BREAKS .. ' times'
   end
 
-  source = convert.results_of(translate(source))
+  source = translate(source)
   local at = 1
   local function read_piece()
     at = at + SOURCE_PIECE_BYTES
@@ -357,5 +356,5 @@ end
 -- LuaLimits.cs recognizes a buffer by the userdata just before it. The first buffer also creates a metatable.
 string.rep(' ', MAX_SOURCE_BYTES)
 
--- LuaLimits.cs takes this hook, and sets it when a script must end.
-debug.sethook(function() error('stopped', 0) end, '', 1 << 30)
+-- LuaLimits.cs takes this hook, and sets it when a script must end, or a function of .NET has failed.
+debug.sethook(function() error(take_problem(), 0) end, '', 1 << 30)

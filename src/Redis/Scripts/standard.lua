@@ -10,13 +10,52 @@ local metatable_of = debug.getmetatable
 
 -- Strings -------------------------------------------------------------------------------------------------------------
 
-local strings = { find = patterns.find, match = patterns.match, gmatch = patterns.gmatch, gsub = patterns.gsub }
-strings.gfind = patterns.gmatch
+local strings = { find = find_pattern, match = match_pattern, gmatch = match_each, gfind = match_each }
 for _, name in ipairs({ 'len', 'lower', 'reverse', 'upper' }) do
   local native = string[name]
   strings[name] = function(text)
     return native(text_of(text))
   end
+end
+
+-- Returns the bounds of a match, and its replacement from a function or a table; false or nil keeps the match.
+local function look_up(replacement, text, first, last, ...)
+  if not first then
+    return nil
+  elseif type(replacement) == 'table' then
+    return first, last, replacement[... or string.sub(text, first, last)]
+  elseif ... then
+    return first, last, replacement(...)
+  end
+  return first, last, replacement(string.sub(text, first, last))
+end
+
+function strings.gsub(text, pattern, replacement, max_count)
+  local kind = type(replacement)
+  if kind ~= 'function' and kind ~= 'table' then
+    return replace_pattern(text, pattern, replacement, max_count)
+  end
+
+  text, pattern, max_count = text_of(text), text_of(pattern), integer(max_count, math.maxinteger)
+  if string.sub(pattern, 1, 1) == '^' then
+    max_count = min(max_count, 1)
+  end
+  local parts, count, at, copied_to = {}, 0, 1, 1
+  while count < max_count and at <= #text + 1 do
+    local first, last, value = look_up(replacement, text, search_pattern(text, pattern, at))
+    if not first then
+      break
+    end
+    count = count + 1
+    if value then
+      parts[#parts + 1] = string.sub(text, copied_to, first - 1)
+      parts[#parts + 1] = text_of(value)
+      copied_to = last + 1
+    end
+    at = math.max(first, last) + 1
+  end
+  parts[#parts + 1] = string.sub(text, copied_to)
+  return table.concat(parts), count
 end
 
 function strings.sub(text, first, last)
