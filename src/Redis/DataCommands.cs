@@ -38,11 +38,14 @@ internal static class DataCommands
     private static void Time(CommandContext context) => context.Reply.Time(context.Keys.Now);
 
     private static IEnumerable<DataCommandSpec> ForCollections(ValueKind kind, DataCommandSpec[] specs) =>
-        specs.Select(spec =>
-            spec with
-            {
-                ValueKind = kind,
-                Flags = spec.Has(CommandFlags.HeaderOnly) ? spec.Flags : spec.Flags | CommandFlags.Pages,
-            }
-        );
+        specs.Select(spec => spec with { ValueKind = kind, Flags = spec.Flags | PageFlagsOf(spec) });
+
+    // Most reads want a small part of a collection. The spec of one that wants it all has ReadsValues.
+    private static CommandFlags PageFlagsOf(DataCommandSpec spec) =>
+        (spec.Flags & (CommandFlags.HeaderOnly | CommandFlags.ReadsValues)) switch
+        {
+            CommandFlags.HeaderOnly => CommandFlags.Read,
+            CommandFlags.ReadsValues => CommandFlags.Pages,
+            _ => CommandFlags.Pages | CommandFlags.ReadsPart,
+        };
 }

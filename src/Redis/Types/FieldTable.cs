@@ -169,15 +169,13 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
             return tree.TryFind(key, out rank);
         }
 
-        rank = 0;
-        foreach (Item item in tree.Root.Page.Items)
+        Page leaf = tree.Root.Page;
+        for (rank = 0; rank < leaf.Count; rank++)
         {
-            if (item.Key.Span.SequenceEqual(key))
+            if (leaf.KeyAt((int)rank).SequenceEqual(key))
             {
                 return true;
             }
-
-            rank++;
         }
 
         return false;

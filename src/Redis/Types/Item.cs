@@ -6,7 +6,9 @@ namespace Diststore.Redis.Types;
 internal readonly record struct Item(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value)
 {
     /// <summary>The approximate size in a page, in bytes.</summary>
-    public int SizeBytes => 2 + Key.Length + Value.Length;
+    public int SizeBytes => SizeOf(Key.Length, Value.Length);
+
+    public static int SizeOf(int keyBytes, int valueBytes) => 2 + keyBytes + valueBytes;
 
     public void Write(PageWriter writer)
     {

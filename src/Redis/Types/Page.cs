@@ -1,5 +1,3 @@
-using System.Runtime.InteropServices;
-
 namespace Diststore.Redis.Types;
 
 /// <summary>
@@ -18,12 +16,14 @@ internal sealed class Page(int height)
     // From this number of items on, encoding them all costs much more than copying their encoding.
     private const int MinItemsToKeepEncoding = 64;
 
-    private List<Item>? _items;
-    private List<Page>? _children;
+    // A longer item is not copied into an encoding, because its leaf will be split.
+    private const int MaxEncodedItemBytes = 4096;
 
-    // The encoding of the items of a long leaf, once it was written. Splice keeps it up to date. Otherwise a script
-    // that changes an inline hash again and again would encode all its fields each time.
-    private List<byte>? _encodedItems;
+    // A loaded leaf has one of these two. It is decoded only while all its items are needed, as for a split.
+    private EncodedItems? _encoded;
+    private List<Item>? _items;
+
+    private List<Page>? _children;
 
     public int Height => height;
 
@@ -45,13 +45,21 @@ internal sealed class Page(int height)
     public int SizeInParent => ChildBytes + FirstKey.Length;
 
     /// <summary>True if <see cref="Items"/> or <see cref="Children"/> has the content.</summary>
-    public bool IsLoaded => _items is not null || _children is not null;
+    public bool IsLoaded => _encoded is not null || _items is not null || _children is not null;
 
     /// <summary>True if the page differs from the stored one.</summary>
     public bool IsChanged { get; private set; }
 
-    /// <summary>The items of a loaded leaf. After a change, call <see cref="OnChanged"/>.</summary>
-    public List<Item> Items => _items!;
+    /// <summary>Decodes all items of a loaded leaf. After a change, call <see cref="OnChanged"/>.</summary>
+    public List<Item> Items
+    {
+        get
+        {
+            _items ??= [.. Enumerable.Range(0, _encoded!.Count).Select(ItemAt)];
+            _encoded = null;
+            return _items;
+        }
+    }
 
     /// <summary>The children of a loaded inner page. After a change, call <see cref="OnChanged"/>.</summary>
     public List<Page> Children => _children!;
@@ -76,11 +84,7 @@ internal sealed class Page(int height)
         int count = reader.Length();
         if (IsLeaf)
         {
-            _items = new List<Item>(count + 1);
-            for (int i = 0; i < count; i++)
-            {
-                _items.Add(new Item(reader.Bytes(), reader.Bytes()));
-            }
+            _encoded = new EncodedItems(reader, count);
         }
         else
         {
@@ -94,11 +98,17 @@ internal sealed class Page(int height)
         Summarize();
     }
 
+    /// <summary>Returns an item of a loaded leaf.</summary>
+    public Item ItemAt(int index) => _encoded?[index] ?? _items![index];
+
+    /// <summary>Returns only the key of such an item. It is valid until the next change.</summary>
+    public ReadOnlySpan<byte> KeyAt(int index) => _encoded is null ? _items![index].Key.Span : _encoded.KeyAt(index);
+
     /// <summary>Frees the memory of a leaf that has not changed.</summary>
     public void Unload()
     {
         _items = null;
-        _encodedItems = null;
+        _encoded = null;
     }
 
     /// <summary>Writes the content. Each child must have its number.</summary>
@@ -106,7 +116,7 @@ internal sealed class Page(int height)
     {
         if (IsLeaf)
         {
-            writer.WriteVarint(Items.Count);
+            writer.WriteVarint(Count);
             WriteItems(writer);
             return;
         }
@@ -124,7 +134,14 @@ internal sealed class Page(int height)
     /// <summary>Replaces some items of a leaf by at most one item.</summary>
     public void Splice(int index, int removeCount, Item? inserted)
     {
-        SpliceEncoding(index, removeCount, inserted);
+        IsChanged = true;
+        if (_encoded is not null && (inserted?.SizeBytes ?? 0) <= MaxEncodedItemBytes)
+        {
+            _encoded.Splice(index, removeCount, inserted);
+            Summarize();
+            return;
+        }
+
         for (int i = index; i < index + removeCount; i++)
         {
             SizeBytes -= Items[i].SizeBytes;
@@ -137,7 +154,6 @@ internal sealed class Page(int height)
             SizeBytes += item.SizeBytes;
         }
 
-        IsChanged = true;
         SummarizeItems();
     }
 
@@ -145,59 +161,24 @@ internal sealed class Page(int height)
     public void OnChanged()
     {
         IsChanged = true;
-        _encodedItems = null;
         Summarize();
     }
 
     public void OnSaved() => IsChanged = false;
 
-    private static int EncodedSizeOf(ReadOnlySpan<Item> items)
-    {
-        int bytes = 0;
-        foreach (ref readonly Item item in items)
-        {
-            bytes += PageWriter.SizeOfBytes(item.Key.Length) + PageWriter.SizeOfBytes(item.Value.Length);
-        }
-
-        return bytes;
-    }
-
     private void WriteItems(PageWriter writer)
     {
-        if (_encodedItems is not null)
+        // Otherwise a script that adds one field after the other to a new hash would encode all fields each time.
+        if (_items?.Count >= MinItemsToKeepEncoding)
         {
-            writer.Raw(CollectionsMarshal.AsSpan(_encodedItems));
-            return;
+            var own = new PageWriter();
+            _items.ForEach(item => item.Write(own));
+            _encoded = new EncodedItems(new PageReader(own.Finish()), _items.Count);
+            _items = null;
         }
 
-        int start = writer.Written.Length;
-        foreach (Item item in Items)
-        {
-            item.Write(writer);
-        }
-
-        if (Items.Count >= MinItemsToKeepEncoding)
-        {
-            _encodedItems = [.. writer.Written[start..]];
-        }
-    }
-
-    private void SpliceEncoding(int index, int removeCount, Item? inserted)
-    {
-        if (_encodedItems is null)
-        {
-            return;
-        }
-
-        ReadOnlySpan<Item> items = CollectionsMarshal.AsSpan(Items);
-        int offset = EncodedSizeOf(items[..index]);
-        _encodedItems.RemoveRange(offset, EncodedSizeOf(items.Slice(index, removeCount)));
-        if (inserted is { } item)
-        {
-            var writer = new PageWriter();
-            item.Write(writer);
-            _encodedItems.InsertRange(offset, writer.Finish().AsSpan());
-        }
+        writer.Raw(_encoded is null ? [] : _encoded.Encoding);
+        _items?.ForEach(item => item.Write(writer));
     }
 
     private Page ReadChild(PageReader reader) =>
@@ -211,18 +192,14 @@ internal sealed class Page(int height)
 
     private void Summarize()
     {
-        SizeBytes = 0;
         if (IsLeaf)
         {
-            foreach (Item item in Items)
-            {
-                SizeBytes += item.SizeBytes;
-            }
-
+            SizeBytes = _encoded?.SizeBytes ?? Items.Sum(static item => item.SizeBytes);
             SummarizeItems();
             return;
         }
 
+        SizeBytes = 0;
         Count = 0;
         foreach (Page child in Children)
         {
@@ -235,8 +212,12 @@ internal sealed class Page(int height)
 
     private void SummarizeItems()
     {
-        Count = Items.Count;
-        ReadOnlyMemory<byte> key = Count > 0 ? Items[0].Key : default;
-        FirstKey = key[..Math.Min(key.Length, MaxFirstKeyBytes)];
+        Count = _encoded?.Count ?? Items.Count;
+        ReadOnlySpan<byte> key = Count > 0 ? KeyAt(0) : [];
+        key = key[..Math.Min(key.Length, MaxFirstKeyBytes)];
+        if (!key.SequenceEqual(FirstKey.Span))
+        {
+            FirstKey = key.ToArray();
+        }
     }
 }

@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Diststore.Redis.Types;
 
 /// <summary>
@@ -10,36 +12,74 @@ internal sealed class PageReader(byte[] bytes)
 
     private int _position;
 
+    /// <summary>All bytes, whether they were read or not.</summary>
+    public byte[] All => bytes;
+
     public bool IsAtEnd => _position == bytes.Length;
+
+    /// <summary>Returns the place of the bytes whose length is at a position.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static Range FieldAt(ReadOnlySpan<byte> all, int position)
+    {
+        bool isShort = position < all.Length && all[position] < 0x80;
+        (long length, int start) = isShort ? (all[position], position + 1) : VarintAt(all, position);
+        return start..(start + Checked(length, all.Length - start));
+    }
 
     public long ReadVarint()
     {
-        long number = 0;
-        for (int shift = 0; shift <= MaxShift && !IsAtEnd; shift += 7)
+        (long number, _position) = VarintAt(bytes, _position);
+        return number;
+    }
+
+    /// <summary>Reads a number of items, which cannot exceed the bytes that are left.</summary>
+    public int Length() => Checked(ReadVarint(), bytes.Length - _position);
+
+    public ReadOnlyMemory<byte> Bytes()
+    {
+        Range field = FieldAt(bytes, _position);
+        _position = field.End.Value;
+        return bytes.AsMemory(field);
+    }
+
+    /// <summary>Notes the position of each item, and last that of their end. Returns their size.</summary>
+    public int SkipItems(Span<int> offsets)
+    {
+        ReadOnlySpan<byte> all = bytes;
+        int position = _position;
+        int sizeBytes = 0;
+        foreach (ref int offset in offsets[..^1])
         {
-            byte next = bytes[_position];
-            _position++;
+            offset = position;
+            Range key = FieldAt(all, position);
+            Range value = FieldAt(all, key.End.Value);
+            position = value.End.Value;
+            sizeBytes += Item.SizeOf(key.End.Value - key.Start.Value, position - value.Start.Value);
+        }
+
+        offsets[^1] = position;
+        _position = position;
+        return sizeBytes;
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static int Checked(long length, int left) =>
+        length <= left ? (int)length : throw new FormatException("a length is too large");
+
+    private static (long Number, int End) VarintAt(ReadOnlySpan<byte> all, int position)
+    {
+        long number = 0;
+        for (int shift = 0; shift <= MaxShift && position < all.Length; shift += 7)
+        {
+            byte next = all[position];
+            position++;
             number |= (long)(next & 0x7F) << shift;
             if (next < 0x80)
             {
-                return number;
+                return (number, position);
             }
         }
 
         throw new FormatException("a number does not end");
-    }
-
-    /// <summary>Reads a number of bytes or items, which cannot exceed the bytes that are left.</summary>
-    public int Length()
-    {
-        long length = ReadVarint();
-        return length <= bytes.Length - _position ? (int)length : throw new FormatException("a length is too large");
-    }
-
-    public ReadOnlyMemory<byte> Bytes()
-    {
-        int length = Length();
-        _position += length;
-        return bytes.AsMemory(_position - length, length);
     }
 }

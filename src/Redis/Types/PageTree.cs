@@ -45,7 +45,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
         get
         {
             Page leaf = FindLeaf(rank, out int index);
-            return ChargeForRead(leaf.Items[index]);
+            return ChargeForRead(leaf.ItemAt(index));
         }
     }
 
@@ -54,7 +54,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
     {
         Page leaf = LocateLeaf(rank, out int index);
         bool isKnown = index == 0 && leaf.FirstKey.Length < Page.MaxFirstKeyBytes;
-        return isKnown ? leaf.FirstKey : pages.Load(leaf).Items[index].Key;
+        return isKnown ? leaf.FirstKey : pages.Load(leaf).ItemAt(index).Key;
     }
 
     /// <summary>
@@ -86,9 +86,24 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
             return order == 0;
         }
 
-        int found = pages.Load(page).Items.BinarySearch(new Item(key, Value: default), ByKey);
-        rank += found >= 0 ? found : ~found;
-        return found >= 0;
+        pages.Load(page);
+        int low = 0;
+        int high = (int)page.Count;
+        while (low < high)
+        {
+            int middle = (low + high) / 2;
+            if (page.KeyAt(middle).SequenceCompareTo(key.Span) < 0)
+            {
+                low = middle + 1;
+            }
+            else
+            {
+                high = middle;
+            }
+        }
+
+        rank += low;
+        return low < page.Count && page.KeyAt(low).SequenceEqual(key.Span);
     }
 
     /// <summary>Returns the number of items with lower keys.</summary>
@@ -108,10 +123,10 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
         while (count > 0)
         {
             Page leaf = FindLeaf(rank, out int index);
-            List<Item> items = leaf.Items;
-            for (; count > 0 && index >= 0 && index < items.Count; index += step)
+            for (; count > 0 && index >= 0 && index < leaf.Count; index += step)
             {
-                yield return ChargeForRead(items[index]);
+                // Another scan of this tree can have unloaded the leaf.
+                yield return ChargeForRead(pages.Load(leaf).ItemAt(index));
                 rank += step;
                 count--;
             }
@@ -269,7 +284,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
             page = pages.Load(page).Children[0];
         }
 
-        return pages.Load(page).Items[0].Key.Span.SequenceCompareTo(key);
+        return pages.Load(page).KeyAt(0).SequenceCompareTo(key);
     }
 
     private void Sort(List<Item> items)

@@ -1,5 +1,3 @@
-using System.Numerics;
-
 namespace Diststore.Redis.Types;
 
 /// <summary>
@@ -21,12 +19,6 @@ internal sealed class PageWriter
         _buffer = _spareBuffer ?? [];
         _spareBuffer = null;
     }
-
-    public ReadOnlySpan<byte> Written => _buffer.AsSpan(0, _length);
-
-    /// <summary>Returns the size of what <see cref="Bytes"/> writes for so many bytes.</summary>
-    public static int SizeOfBytes(int length) =>
-        length < 0x80 ? length + 1 : length + 1 + (BitOperations.Log2((uint)length) / 7);
 
     public void WriteVarint(long number)
     {
@@ -60,7 +52,9 @@ internal sealed class PageWriter
     public byte[] Finish()
     {
         _spareBuffer = _buffer.Length <= MaxKeptBytes ? _buffer : null;
-        return _buffer[.._length];
+        byte[] bytes = GC.AllocateUninitializedArray<byte>(_length);
+        _buffer.AsSpan(0, _length).CopyTo(bytes);
+        return bytes;
     }
 
     private void Reserve(int bytes)

@@ -23,9 +23,9 @@ internal static class HashCommands
         new("hexists", 3, Read, HasField),
         new("hstrlen", 3, Read, GetLength),
         LengthSpec("hlen"),
-        new("hgetall", 2, Read, GetAll),
-        new("hkeys", 2, Read, static context => GetEach(context, static field => field.Name)),
-        new("hvals", 2, Read, static context => GetEach(context, static field => field.Value)),
+        new("hgetall", 2, ReadsValues, GetAll),
+        new("hkeys", 2, ReadsValues, static context => GetEach(context, static field => field.Name)),
+        new("hvals", 2, ReadsValues, static context => GetEach(context, static field => field.Value)),
         new("hrandfield", -2, Read, SampleFields),
         new("hscan", -3, Read, Scan),
     ];

@@ -19,7 +19,7 @@ internal static class SetCommands
         LengthSpec("scard"),
         new("sismember", 3, Read, HasField),
         new("smismember", -3, Read, ContainsEach),
-        new("smembers", 2, Read, static context => WriteMembers(context, OpenFields(context))),
+        new("smembers", 2, ReadsValues, static context => WriteMembers(context, OpenFields(context))),
         new("srandmember", -2, Read, SampleFields),
         new("sscan", -3, Read, Scan),
         .. SpecsOf("sunion", SetOperation.Union),
