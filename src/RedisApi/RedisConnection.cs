@@ -4,6 +4,7 @@ using System.Net;
 using System.Net.Sockets;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Configuration;
+using Diststore.Core.Storage;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Sessions;
 using Diststore.Server.Access;
@@ -463,9 +464,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _reservedBytes -= reserved;
             _sendingBytes = replies.Length;
             Services.Counters.AddOutput(replies.Length);
-            _sending = WriteAsync(replies.Written, reserved, isLast: !_dispatcher.HasCommands);
+            _sending = WriteAsync(replies, reserved, isLast: !_dispatcher.HasCommands);
             _popDeliveryTracker.OnSending(_sending);
-            replies.Clear();
         }
 
         if (_reservedBytes > HeldBytes)
@@ -489,10 +489,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         await _session.Pipelines.WaitForReaderAsync(sending);
     }
 
-    // The write loop. The caller may clear its RespWriter at once: small replies are one piece, which is copied before
-    // the first await, and for large ones RespWriter.Clear takes a new buffer.
-    private async Task WriteAsync(ReadOnlyMemory<byte> replies, long reserved, bool isLast)
+    // The write loop. It empties the writer, which the caller may use again at once: small replies are one piece, which
+    // is copied before the first await, and the buffer of large ones belongs to this loop.
+    private async Task WriteAsync(RespWriter writer, long reserved, bool isLast)
     {
+        ReadOnlyMemory<byte> replies = writer.Written;
+        byte[] buffer = writer.Detach();
         while (!replies.IsEmpty && !_hasOutputEnded)
         {
             ReadOnlyMemory<byte> piece = replies[..Math.Min(replies.Length, ClientPorts.ResponseBufferBytes)];
@@ -501,6 +503,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _hasOutputEnded = flushed.IsCompleted;
         }
 
+        PooledBuffers.Release(buffer);
         Account.Release(reserved);
         if (isLast)
         {

@@ -1,7 +1,7 @@
-using System.Buffers;
 using System.Buffers.Text;
 using System.Text;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Storage;
 
 namespace Diststore.Redis.Resp;
 
@@ -12,13 +12,12 @@ internal sealed class RespWriter(int protocol = 2)
     /// The size of the largest buffer that <see cref="Clear"/> keeps for reuse. Without this limit, each idle
     /// connection could hold a huge buffer.
     /// </summary>
-    public const int MaxKeptBytes = 16 * 1024;
+    public const int MaxKeptBytes = PooledBuffers.MaxKeptBytes;
 
     private const int LineEndBytes = 2;
     private const int MaxHeaderBytes = 1 + 20 + LineEndBytes; // the type, a 64-bit number and the line end
-    private const int InitialBytes = 2 * MaxHeaderBytes;
 
-    private ArrayBufferWriter<byte> _bytes = new(InitialBytes);
+    private byte[] _buffer = [];
 
     /// <summary>The version of the protocol: 2 or 3.</summary>
     public int Protocol { get; set; } = protocol;
@@ -29,10 +28,10 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>The status of the outermost command; a nested error leaves it. <see cref="Clear"/> resets it.</summary>
     public CommandStatus Outcome { get; set; }
 
-    public int Length => _bytes.WrittenCount;
+    public int Length { get; private set; }
 
-    /// <summary>The written bytes. They are valid until the next write after <see cref="Clear"/>.</summary>
-    public ReadOnlyMemory<byte> Written => _bytes.WrittenMemory;
+    /// <summary>The written bytes. They are valid until the next write or <see cref="Clear"/>.</summary>
+    public ReadOnlyMemory<byte> Written => _buffer.AsMemory(0, Length);
 
     public static byte[] ErrorOf(string text) => Encode(reply => reply.Error(text));
 
@@ -47,42 +46,33 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>Returns a copy of the written bytes, and clears the writer.</summary>
     public byte[] Take()
     {
-        byte[] bytes = _bytes.WrittenSpan.ToArray();
+        byte[] bytes = Written.ToArray();
         Clear();
         return bytes;
     }
 
+    public void Clear() => PooledBuffers.Release(Detach());
+
     /// <summary>
-    /// Empties the writer. A buffer above <see cref="MaxKeptBytes"/> is replaced and not overwritten, so a caller can
-    /// keep using <see cref="Written"/>.
+    /// Empties the writer. A buffer above <see cref="MaxKeptBytes"/> is returned and not overwritten, so the caller can
+    /// keep using <see cref="Written"/> until it releases that buffer. Otherwise the result is empty.
     /// </summary>
-    public void Clear()
+    public byte[] Detach()
     {
         Outcome = CommandStatus.Ok;
-        if (_bytes.Capacity > MaxKeptBytes)
-        {
-            _bytes = new ArrayBufferWriter<byte>(InitialBytes);
-        }
-
-        _bytes.ResetWrittenCount();
+        Length = 0;
+        return _buffer.Length > MaxKeptBytes ? Interlocked.Exchange(ref _buffer, []) : [];
     }
 
     /// <summary>Drops all but the first bytes.</summary>
-    public void Truncate(int length)
-    {
-        _bytes.ResetWrittenCount();
-        _bytes.Advance(length);
-    }
+    public void Truncate(int length) => Length = length;
 
     /// <summary>Appends bytes that are already encoded.</summary>
     public void Raw(ReadOnlySpan<byte> reply)
     {
-        if ((long)Length + reply.Length > MaxBytes)
-        {
-            throw new WorkLimitException($"its reply has more than {MaxBytes >> 20} MiB", LimitKind.Bytes);
-        }
-
-        _bytes.Write(reply);
+        CheckLength(reply.Length);
+        reply.CopyTo(PooledBuffers.Reserve(ref _buffer, Length, reply.Length));
+        Length += reply.Length;
     }
 
     public void Ok() => Raw("+OK\r\n"u8);
@@ -215,21 +205,34 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>Begins a pair among the <see cref="Elements"/>.</summary>
     public void Pair() => Raw(Protocol == 3 ? "*2\r\n"u8 : []);
 
-    private void WriteWithLength(char type, ReadOnlySpan<byte> value)
+    // Returns the length of the header.
+    private static int FormatHeader(Span<byte> free, char type, long number)
     {
-        // Reserves all space first. Otherwise the buffer could grow and be copied several times.
-        _ = _bytes.GetSpan(MaxHeaderBytes + value.Length + LineEndBytes);
-        WriteHeader(type, value.Length);
-        Raw(value);
-        Raw("\r\n"u8);
+        free[0] = (byte)type;
+        Utf8Formatter.TryFormat(number, free[1..], out int digits);
+        "\r\n"u8.CopyTo(free[(1 + digits)..]);
+        return 1 + digits + LineEndBytes;
     }
 
-    private void WriteHeader(char type, long number)
+    private void CheckLength(int further)
     {
-        Span<byte> header = _bytes.GetSpan(MaxHeaderBytes);
-        header[0] = (byte)type;
-        Utf8Formatter.TryFormat(number, header[1..], out int digits);
-        "\r\n"u8.CopyTo(header[(1 + digits)..]);
-        _bytes.Advance(1 + digits + LineEndBytes);
+        if ((long)Length + further > MaxBytes)
+        {
+            throw new WorkLimitException($"its reply has more than {MaxBytes >> 20} MiB", LimitKind.Bytes);
+        }
     }
+
+    private void WriteWithLength(char type, ReadOnlySpan<byte> value)
+    {
+        Span<byte> free = PooledBuffers.Reserve(ref _buffer, Length, MaxHeaderBytes + value.Length + LineEndBytes);
+        int headerBytes = FormatHeader(free, type, value.Length);
+        int end = headerBytes + value.Length;
+        CheckLength(end + LineEndBytes);
+        value.CopyTo(free[headerBytes..]);
+        "\r\n"u8.CopyTo(free[end..]);
+        Length += end + LineEndBytes;
+    }
+
+    private void WriteHeader(char type, long number) =>
+        Length += FormatHeader(PooledBuffers.Reserve(ref _buffer, Length, MaxHeaderBytes), type, number);
 }

@@ -49,10 +49,12 @@ internal sealed class EntryCache(long maxBytes)
         return false;
     }
 
+    public bool Contains(string key) => _entries.TryGet(key, out _);
+
     /// <summary>Returns the generation of a key. Readers call this before they read RocksDB.</summary>
     public int GenerationOf(string key) => Volatile.Read(ref _generations[StripeOf(key)]);
 
-    /// <summary>Adds an entry that was read from RocksDB, unless its key may have changed meanwhile.</summary>
+    /// <summary>Adds an entry that RocksDB has had, unless its key may have changed meanwhile.</summary>
     public void Offer(Entry entry, int generation)
     {
         if (entry.SizeBytes > maxBytes / 4)

@@ -181,7 +181,11 @@ internal sealed class RowBatch : IDisposable
         Array.ForEach(_rocksDb.ExpiryWatermarks, static watermark => watermark.EndWrite());
     }
 
-    public void Dispose() => _writeBatch.Dispose();
+    public void Dispose()
+    {
+        _writeBatch.Dispose();
+        _rowBuffer.Release();
+    }
 
     // Adds the rows of the change index. Sorts them by sequence first, because RocksDB inserts sorted rows faster, and
     // the entries of a learner's full sync arrive in key order.

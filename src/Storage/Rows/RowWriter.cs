@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Text;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Storage;
 
 namespace Diststore.Storage.Rows;
 
@@ -19,6 +20,14 @@ internal sealed class RowWriter
     {
         _length = 0;
         return this;
+    }
+
+    /// <summary>Empties the writer, and gives its buffer to others.</summary>
+    public void Release()
+    {
+        PooledBuffers.Release(_buffer);
+        _buffer = [];
+        _length = 0;
     }
 
     public RowWriter Byte(byte value)
@@ -52,8 +61,8 @@ internal sealed class RowWriter
     /// <summary>Appends a text without its length. Only for the last field of a row.</summary>
     public RowWriter Tail(string value)
     {
-        EnsureRoomFor(Encoding.UTF8.GetMaxByteCount(value.Length));
-        _length += Encoding.UTF8.GetBytes(value, _buffer.AsSpan(_length));
+        Span<byte> free = PooledBuffers.Reserve(ref _buffer, _length, Encoding.UTF8.GetMaxByteCount(value.Length));
+        _length += Encoding.UTF8.GetBytes(value, free);
         return this;
     }
 
@@ -79,18 +88,9 @@ internal sealed class RowWriter
     // Extends the row, and returns the new bytes for the caller to fill.
     private Span<byte> Append(int bytes)
     {
-        EnsureRoomFor(bytes);
-        Span<byte> appended = _buffer.AsSpan(_length, bytes);
+        Span<byte> appended = PooledBuffers.Reserve(ref _buffer, _length, bytes)[..bytes];
         _length += bytes;
         return appended;
-    }
-
-    private void EnsureRoomFor(int bytes)
-    {
-        if (_buffer.Length - _length < bytes)
-        {
-            Array.Resize(ref _buffer, Math.Max(2 * _buffer.Length, checked(_length + bytes)));
-        }
     }
 }
 

@@ -97,15 +97,27 @@ internal sealed class StoreWriter(
     {
         (ImmutableList<Batch> applied, StoreState next) = State.ApplyThrough(commit);
         using var rows = NewRowBatch();
+        List<Entry> cached = [];
         foreach (Batch batch in applied)
         {
             foreach (Entry entry in batch.Entries)
             {
                 rows.Put(entry, batch.OrderedAt);
+                if (RowFormat.HasSeparateValue(entry) && cache.Contains(entry.Key))
+                {
+                    cached.Add(entry);
+                }
             }
         }
 
         Write(rows, next);
+
+        // A cached key stays cached. Otherwise each batch would read the pages of a busy collection again.
+        foreach (Entry entry in cached.Where(entry => rows.Find(entry.Key)?.Version == entry.Version))
+        {
+            cache.Offer(entry, cache.GenerationOf(entry.Key));
+        }
+
         return State;
     }
 

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 
 namespace Diststore.Storage.Tests.Contract;
@@ -11,6 +12,24 @@ public sealed class RocksStoreTests : StoreContract, IDisposable
     protected override int RandomRuns => 10; // each run creates and reopens stores on disk
 
     public void Dispose() => _folders.ForEach(folder => folder.Dispose());
+
+    [Fact]
+    public async Task A_long_value_that_was_read_is_not_copied_again_after_a_write()
+    {
+        await Store.AppendAsync(1, Next(Store, 1, Put("a", Long('1')), Put("b", Long('1'))));
+        await Store.ApplyAsync(Store.State.Last);
+        await Store.ReadManyAsync(["a", "b"], long.MaxValue);
+        await Store.AppendAsync(1, Next(Store, 1, Put("a", Long('2')), Put("b", Long('2'))));
+        Batch last = Next(Store, 1, Put("a", Long('3')), Put("b", "short"));
+        await Store.AppendAsync(1, last);
+
+        await Store.ApplyAsync(last.Last);
+
+        Assert.Same(last.Entries[0], await Store.ReadAsync("a"));
+        Assert.Equal(last.Entries[1], await Store.ReadAsync("b"));
+
+        static string Long(char letter) => new(letter, 2000);
+    }
 
     protected override ValueTask<IStore> CreateAsync(TimeProvider time)
     {
