@@ -334,10 +334,17 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     }
 
     /// <inheritdoc/>
-    public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) =>
-        request.IsLarge
-            ? _primaryClient.AskAsync(primary => primary.QueryAsync(request), CallTimeouts.LargeCommand, request)
+    public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request)
+    {
+        if (request.IsLarge)
+        {
+            return _primaryClient.AskAsync(primary => primary.QueryAsync(request), CallTimeouts.LargeCommand, request);
+        }
+
+        return _reads.TryQuery(request) is { } results
+            ? new(new Reply<PipelineResult[]>(results, Node: _context.Name))
             : _primaryClient.AskAsync(primary => primary.QueryAsync(request), _locator.Timeout);
+    }
 
     /// <inheritdoc/>
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>

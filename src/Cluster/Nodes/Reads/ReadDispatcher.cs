@@ -6,6 +6,7 @@ using Diststore.Cluster.Replication;
 using Diststore.Cluster.Replication.Primary.Reads;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
@@ -90,6 +91,10 @@ internal sealed class ReadDispatcher(
         TryReadUnderReadLease(keys) is { } entries
             ? Task.FromResult(new Reply<Entry?[]>(entries, Node: Name))
             : snapshots.ReadAsync(keys);
+
+    /// <summary>The fast path of queries. Returns null unless this is the primary, and can answer at once.</summary>
+    public PipelineResult[]? TryQuery(CommandRequest request) =>
+        TryUnderReadLease(view => PrimaryQueries.TryAnswerOnAnyThread(context, view, request));
 
     /// <inheritdoc cref="Node.ReadFirstAsync"/>
     public async ValueTask<ReadResult[]> ReadFirstForGatewayAsync(MultiGetRequest query)
@@ -254,9 +259,17 @@ internal sealed class ReadDispatcher(
         return new ValueTask<ReadResult>(ForwardAsync(key, options, ForwardReason.Request, cancellationToken));
     }
 
-    // The fast path of strong reads: the primary reads its memory on the caller's thread. Returns an element for each
-    // key, which is null if the key does not exist. Returns null if the read must go through the node's scheduler.
+    // The fast path of strong reads. Returns an element for each key, which is null if the key does not exist.
     private Entry?[]? TryReadUnderReadLease(string[] keys)
+    {
+        Entry?[]? entries = TryUnderReadLease(_ => context.Store.TryReadOneState(keys));
+        return entries is not null && PrimaryReads.TryMakeSnapshot(entries, context.UtcNow) ? entries : null;
+    }
+
+    // The primary reads its memory on the caller's thread. Returns null if the read must go through the node's
+    // scheduler.
+    private T? TryUnderReadLease<T>(Func<MasterView, T?> read)
+        where T : class
     {
         if (
             roleManager.Views.Active is not { } view
@@ -267,24 +280,18 @@ internal sealed class ReadDispatcher(
             return null;
         }
 
-        Entry?[]? entries;
         try
         {
-            entries = context.Store.TryReadOneState(keys);
+            T? result = read(view);
+
+            // The view must be the same before and after the read. Otherwise this node may have lost its role
+            // meanwhile, and a sync may be overwriting its store.
+            return IsReadyPrimaryIn(view) ? result : null;
         }
         catch (StoreFailedException)
         {
             return null; // the node knows of the failure, and the slow path reports it to the client
         }
-
-        // The view must be the same before and after the read. Otherwise this node may have lost its role meanwhile,
-        // and a sync may be overwriting its store.
-        if (entries is null || !IsReadyPrimaryIn(view))
-        {
-            return null;
-        }
-
-        return PrimaryReads.TryMakeSnapshot(entries, context.UtcNow) ? entries : null;
     }
 
     // True if this node serves reads as the primary, and the given view is still the active view.

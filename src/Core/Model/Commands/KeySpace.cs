@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
@@ -170,8 +171,13 @@ public sealed class KeySpace
     /// <summary>Receives the keys of each command that cannot write; null to collect none.</summary>
     internal HashSet<string>? QueriedKeys { get; set; }
 
-    /// <summary>The subscriptions of each process.</summary>
-    internal IReadOnlyList<Subscriptions> Subscriptions { get; init; } = [];
+    /// <summary>The subscriptions of each process. If set to null, a query that needs them is too costly.</summary>
+    [AllowNull]
+    internal IReadOnlyList<Subscriptions> Subscriptions
+    {
+        get => field ?? throw new TooCostlyException();
+        init;
+    } = [];
 
     /// <summary>True while a command of a transaction or of a script runs.</summary>
     internal bool IsNested => _savepointCount > 1;

@@ -5,6 +5,8 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Storage;
 
@@ -36,8 +38,10 @@ internal sealed class PrimaryQueries(
 
     private static readonly Refusal Busy = Refusal.Busy("too many slow reads are waiting; try again");
 
+    private static readonly TimeSpan QuickTime = TimeSpan.FromMilliseconds(5);
+
     // The quick thread gets several queries at once, so that it need not wait for the node's scheduler between them.
-    private readonly Level _quick = new(context, TimeSpan.FromMilliseconds(5), maxConcurrent: 16);
+    private readonly Level _quick = new(context, QuickTime, maxConcurrent: 16);
     private readonly Level _slow = new(context, CommandLimits.Normal.Time, maxConcurrent: 1);
 
     // Large commands have a thread of their own, because they would hold up all slow reads.
@@ -48,6 +52,17 @@ internal sealed class PrimaryQueries(
     private long _largeRequestBytes;
 
     private TimeSpan MaxTime => 2.75 * context.Settings.ReplyTimeout;
+
+    /// <summary>
+    /// Returns the results of a cheap request whose entries are in memory, or null. The caller checks the read lease.
+    /// Thread-safe.
+    /// </summary>
+    public static PipelineResult[]? TryAnswerOnAnyThread(NodeContext context, MasterView view, CommandRequest request)
+    {
+        var random = new Random((int)context.Timestamp);
+        Evaluation? evaluation = EvaluateInMemory(context, view, request, now: null, random, subscriptions: null);
+        return evaluation?.Keys.ExpiredKeys is [] ? evaluation.Results : null;
+    }
 
     /// <summary>Returns the results of the first pipelines.</summary>
     public async Task<Reply<PipelineResult[]>> RunAsync(CommandRequest request)
@@ -69,7 +84,8 @@ internal sealed class PrimaryQueries(
 
             Evaluation? evaluation = request.IsLarge
                 ? await _largeLevel!.Queue.RunAsync(() => EvaluateAsync(_largeLevel, request, now), static () => null)
-                : EvaluateInMemory(request, now) ?? await EvaluateInTimeAsync(request, now);
+                : EvaluateInMemory(context, primary.View, request, now, context.Random, broker.ListSubscriptions())
+                    ?? await EvaluateInTimeAsync(request, now);
 
             // After the end of the role, a sync may have overwritten the store during the evaluation.
             if (primary.HasEnded)
@@ -94,21 +110,28 @@ internal sealed class PrimaryQueries(
         return new Refusal(RefusalCode.ExpiryPending, RefusalText.ExpiryPending);
     }
 
-    private bool IsSlow(CommandRequest request) => request.ExpectedCost > _quick.Time;
+    private static bool IsSlow(CommandRequest request) => request.ExpectedCost > QuickTime;
 
-    private Evaluation? EvaluateInMemory(CommandRequest request, DateTimeOffset? now)
+    private static Evaluation? EvaluateInMemory(
+        NodeContext context,
+        MasterView view,
+        CommandRequest request,
+        DateTimeOffset? now,
+        Random random,
+        Subscriptions[]? subscriptions
+    )
     {
         if (IsSlow(request))
         {
             return null;
         }
 
-        var keys = new KeySpace([], now ?? context.UtcNow, context.Time, context.Random)
+        var keys = new KeySpace([], now ?? context.UtcNow, context.Time, random)
         {
             Store = new MemoryReader(context.Store),
-            Timeline = primary.View.Timeline,
-            Subscriptions = broker.ListSubscriptions(),
-            QueryTimeLimit = _quick.Time,
+            Timeline = view.Timeline,
+            Subscriptions = subscriptions,
+            QueryTimeLimit = QuickTime,
             MaxWork = Math.Min(request.Pipelines.Length * (long)KeySpace.CheapWork, MaxWorkInMemory),
         };
         var evaluator = new PipelineEvaluator(keys, context, hasTimeLimit: false);
