@@ -4,7 +4,7 @@
 #   - for Redis, one Kvrocks and one Valkey, which each sync every write to their disk
 #   - for HTTP, the leader of three members of etcd, through gRPC
 #
-#   bench/wide.sh [ROUNDS [MILLISECONDS]]        default: 3 rounds of 2,000 ms, which takes about an hour
+#   bench/wide.sh [ROUNDS [MILLISECONDS]]        default: 3 rounds of 2,000 ms, which takes about half an hour
 #
 #   BENCH_CASES      a regular expression for the names of the cases, such as 'Redis: H' or 'HTTP: put|job: import'
 #   BENCH_AT         the places: some of "primary gateway node" (default: primary gateway); the node is a cache node
