@@ -251,9 +251,9 @@ public sealed class PipelineTests
     }
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Only_the_reads_that_need_pages_go_to_the_primary_and_they_share_a_query(bool usesLocalCache)
+    [InlineData(false, "small paged paged")]
+    [InlineData(true, "paged paged")]
+    public async Task The_reads_of_elements_that_need_the_primary_share_a_query(bool usesLocalCache, string keys)
     {
         var reads = new List<CommandRequest>();
         await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
@@ -271,7 +271,7 @@ public sealed class PipelineTests
 
         Assert.Equal(["a", "7", "2999"], replies);
 
-        Assert.Equal(["paged", "paged"], reads[0].ListKeys());
+        Assert.Equal(keys.Split(), reads[0].ListKeys());
         Assert.StartsWith("-ERR numkeys", await client.AskAsync("SINTERCARD 0 small"), StringComparison.Ordinal);
     }
 
