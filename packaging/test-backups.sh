@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154,SC2016
 # Sourced by test.sh. The machines x, y and z boot systemd, and make their backups without a command. The hub has the
-# object storage. The steps follow docs/runbooks/back-up-and-restore.md.
+# object storage. The steps follow docs/runbooks/recover.md.
 
 auto=/var/backups/diststore/auto
 
@@ -77,7 +77,7 @@ END
   before=$(describe_jobs)
   has "$before" '1,2 text/csv;charset=UTF-8'
   copy=$(awk '/^### Copy/ { found = 1 } found && /^```$/ { exit } found && block; found && /^```sh/ { block = 1 }' \
-    "$folder/../docs/runbooks/back-up-and-restore.md")
+    "$folder/../docs/runbooks/recover.md")
   for name in x y z; do
     inside "$name" systemctl is-active --quiet diststore-backup.timer || fail "the timer of $name does not run"
     inside "$name" bash -ec "$copy"

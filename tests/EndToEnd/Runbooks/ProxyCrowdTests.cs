@@ -127,9 +127,7 @@ public sealed class ProxyCrowdTests(ITestOutputHelper output) : IAsyncLifetime
     // Returns the runbook's configuration, with the addresses of this test, and without the lines that need root.
     private async Task<string> ReadConfigurationAsync()
     {
-        string[] page = await File.ReadAllLinesAsync(
-            Path.Combine(Programs.Root(), "docs/runbooks/connect-programs.md")
-        );
+        string[] page = await File.ReadAllLinesAsync(Path.Combine(Programs.Root(), "docs/runbooks/set-up.md"));
         IEnumerable<string> lines = page.Select(static line => line.Trim())
             .SkipWhile(static line => line != "global")
             .TakeWhile(static line => line != "END")

@@ -5,26 +5,27 @@ using Diststore.Tests.Common;
 namespace Diststore.EndToEnd.Tests.Runbooks;
 
 /// <summary>
-/// Runs every command of docs/runbooks as written, as root on machines with the addresses of the documentation. Each
-/// page continues with the cluster that the page before it left. <c>Runbooks/run.sh</c> has the machines.
+/// Runs every command of docs/runbooks as written, as root on machines with the addresses of the documentation. A
+/// <i>part</i> is a section of the second level, named by its anchor. Each part continues with the cluster that the
+/// part before it left. <c>Runbooks/run.sh</c> has the machines.
 /// </summary>
 [Trait("Part", "runbooks")]
 public sealed partial class RunbookTests
 {
-    // This page of docs/guides runs on the same machines.
+    // This page of docs/guides runs on the same machines, as one part.
     private const string Guide = "move-from-redis";
 
-    // These sections begin with empty machines, so they do not run with the rest of their page.
-    private const string SingleNode = "first-cluster#a-single-node";
-    private const string Unattended = "first-cluster#with-cloud-init-or-ansible";
+    // These parts begin with empty machines.
+    private const string SingleNode = "a-single-node";
+    private const string Unattended = "with-cloud-init-or-ansible";
 
-    // This page begins with a cluster of its own, which has no TLS.
+    // This part begins with a cluster of its own, which has no TLS.
     private const string TlsByHand = "turn-on-tls";
 
     private static readonly string[] Growth = [SingleNode, "grow"];
 
-    // In the order of the run. The last pages leave fewer nodes.
-    private static readonly string[] Pages =
+    // In the order of the run. The last parts leave fewer nodes.
+    private static readonly string[] Lifetime =
     [
         "first-cluster",
         Guide,
@@ -32,16 +33,13 @@ public sealed partial class RunbookTests
         "replace-a-dead-machine",
         "rotate-secrets",
         "back-up-and-restore",
-        "lost-writes",
+        "acknowledged-writes-were-lost",
         "upgrade",
         "change-an-address",
         "remove-a-node",
-        "lost-voters",
-        "lost-masters",
+        "most-voters-are-lost",
+        "both-masters-are-lost",
     ];
-
-    // The index has no commands, and the alerts refer to the other pages.
-    private static readonly string[] WithoutCommands = ["README", "alerts"];
 
     // Options that confirm what an operator types.
     private static readonly (string Command, string Confirmed)[] Questions =
@@ -54,21 +52,15 @@ public sealed partial class RunbookTests
     private static readonly string Folder = Path.Combine(Programs.Root(), "docs/runbooks");
 
     [Fact]
-    public void Every_page_is_run_or_has_no_commands()
+    public void Every_part_with_commands_is_run()
     {
-        IEnumerable<string> pages = Directory
-            .EnumerateFiles(Folder, "*.md")
-            .Select(static file => Path.GetFileNameWithoutExtension(file));
-        string[] parts = [.. Pages, .. Growth, Unattended, TlsByHand];
-        Assert.Equal(
-            parts.Except([SingleNode, Unattended]).Order(StringComparer.Ordinal),
-            pages.Append(Guide).Except(WithoutCommands).Order(StringComparer.Ordinal)
-        );
-        Assert.All(parts, static part => Assert.NotEmpty(Block.Of(part)));
+        string[] parts = [.. Lifetime, .. Growth, Unattended, TlsByHand];
+        IEnumerable<string> written = Block.All().Select(static block => block.Part).Distinct();
+        Assert.Equal(parts.Order(StringComparer.Ordinal), written.Order(StringComparer.Ordinal));
     }
 
     [SkippableFact, Trait("Category", "nightly")]
-    public Task Every_command_works_as_written() => RunAsync(Pages);
+    public Task Every_command_works_as_written() => RunAsync(Lifetime);
 
     [SkippableFact, Trait("Category", "nightly")]
     public Task A_single_node_with_data_grows_while_a_client_counts() => RunAsync(Growth);
@@ -89,7 +81,7 @@ public sealed partial class RunbookTests
     [InlineData("reversed")]
     public Task Machines_join_from_printed_files_in_any_order(string order) => RunAsync([Unattended], order);
 
-    // Runs pages, or sections of them, on empty machines.
+    // Runs parts on empty machines.
     private static async Task RunAsync(string[] parts, string order = "as-written")
     {
         Skip.If(NetworkNamespace.Missing is not null, NetworkNamespace.Missing);
@@ -145,45 +137,21 @@ public sealed partial class RunbookTests
     }
 
     /// <summary>A block of commands, and the output that the page shows below it.</summary>
-    /// <param name="Part">The page, with the section if that runs by itself.</param>
+    /// <param name="Part">The anchor of the section, or the name of the guide.</param>
     /// <param name="Place">The file and the line.</param>
     /// <param name="Machines">The machines that the first line names.</param>
     /// <param name="Commands">The commands.</param>
     /// <param name="Output">The last lines of the output, or an empty string.</param>
     private sealed partial record Block(string Part, string Place, string[] Machines, string Commands, string Output)
     {
-        public static Block[] Of(string part)
-        {
-            string page = part.Split('#')[0];
-            string file = page == Guide ? $"docs/guides/{page}.md" : $"docs/runbooks/{page}.md";
-            string text = File.ReadAllText(Path.Combine(Programs.Root(), file));
-            var blocks = Fences()
-                .Matches(text)
-                .Select(match =>
-                {
-                    string indent = match.Groups["indent"].Value;
-                    string place = $"{file}:{text.AsSpan(0, match.Index).Count('\n') + 1}";
-                    string commands = match
-                        .Groups["commands"]
-                        .Value.Replace($"\n{indent}", "\n", StringComparison.Ordinal)[indent.Length..];
-                    Match machines = FirstLine().Match(commands);
-                    Assert.True(machines.Success, $"{place} does not begin with '# on' and the names of machines");
-                    string heading = Headings().Matches(text[..match.Index]).LastOrDefault()?.Groups[1].Value ?? "";
-                    string section = $"{page}#{heading.Replace(' ', '-').ToLowerInvariant()}";
-                    return new Block(
-                        section is SingleNode or Unattended ? section : page,
-                        place,
-                        Between().Split(machines.Groups[1].Value),
-                        commands,
-                        match.Groups["output"].Value
-                    );
-                })
-                .ToArray();
+        public static IEnumerable<Block> All() =>
+            Directory
+                .EnumerateFiles(Folder, "*.md")
+                .Select(static file => Path.GetFileNameWithoutExtension(file))
+                .Append(Guide)
+                .SelectMany(OfPage);
 
-            // Otherwise a block with a misspelled language would never run.
-            Assert.Equal(text.Split("```").Length - 1, blocks.Sum(static block => block.Output.Length > 0 ? 4 : 2));
-            return [.. blocks.Where(block => block.Part == part)];
-        }
+        public static Block[] Of(string part) => [.. All().Where(block => block.Part == part)];
 
         /// <summary>
         /// Returns whether the output ends as shown, except for numbers, the width of columns, and <c>...</c>.
@@ -198,6 +166,38 @@ public sealed partial class RunbookTests
 
             // A slow command shows its progress, and erases that line with a carriage return.
             return Regex.IsMatch(output, $@"(^|[\r\n])\s*{string.Join(@"\s+", words)}\s*$");
+        }
+
+        private static Block[] OfPage(string page)
+        {
+            string file = page == Guide ? $"docs/guides/{page}.md" : $"docs/runbooks/{page}.md";
+            string text = File.ReadAllText(Path.Combine(Programs.Root(), file));
+            var blocks = Fences()
+                .Matches(text)
+                .Select(match =>
+                {
+                    string indent = match.Groups["indent"].Value;
+                    string place = $"{file}:{text.AsSpan(0, match.Index).Count('\n') + 1}";
+                    string commands = match
+                        .Groups["commands"]
+                        .Value.Replace($"\n{indent}", "\n", StringComparison.Ordinal)[indent.Length..];
+                    Match machines = FirstLine().Match(commands);
+                    Assert.True(machines.Success, $"{place} does not begin with '# on' and the names of machines");
+                    string heading = Headings().Matches(text[..match.Index]).LastOrDefault()?.Groups[1].Value ?? "";
+                    string anchor = heading.Replace(' ', '-').ToLowerInvariant();
+                    return new Block(
+                        page == Guide ? Guide : anchor,
+                        place,
+                        Between().Split(machines.Groups[1].Value),
+                        commands,
+                        match.Groups["output"].Value
+                    );
+                })
+                .ToArray();
+
+            // Otherwise a block with a misspelled language would never run.
+            Assert.Equal(text.Split("```").Length - 1, blocks.Sum(static block => block.Output.Length > 0 ? 4 : 2));
+            return blocks;
         }
 
         [GeneratedRegex(

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154,SC2016
-# Sourced by run.sh. A Redis client that counts on one connection, and the failover of docs/runbooks/first-cluster.md.
+# Sourced by run.sh. A Redis client that counts on one connection, and the failover of docs/runbooks/set-up.md.
 
 counter='' # the client's machine, once it counts
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# Sourced by run.sh. Tests the gateways and the HAProxy of docs/runbooks/connect-programs.md, with clients on web.
+# Sourced by run.sh. Tests the gateways and the HAProxy of docs/runbooks/set-up.md, with clients on web.
 
 silence=55 # seconds; Debian's own haproxy.cfg closes a silent connection after 50
 failover=18 # seconds; the page says about eight, and a busy machine needs more
@@ -71,7 +71,7 @@ stop_gateways() {
   for gateway in web gw1 gw2; do on $gateway service diststore-gateway stop; done
 }
 
-# resume_gateways: starts HAProxy, its gateways and the waiters again, with the new key of rotate-secrets.md.
+# resume_gateways: starts HAProxy, its gateways and the waiters again, with the new key of maintain.md.
 resume_gateways() {
   local gateway key
   key=$(on a diststored --config /etc/diststore/diststore.json --gateway-key gateway)

@@ -5,7 +5,7 @@
 #   unshare --mount --pid --fork --kill-child --mount-proc run.sh BUILD FOLDER [ORDER]
 #
 # BUILD is the configuration of the built programs. FOLDER has a file for each block of commands, in order, named
-# NUMBER.PAGE.MACHINE. Its output goes to the same name with .out. The first block that fails ends the run.
+# NUMBER.PART.MACHINE. Its output goes to the same name with .out. The first block that fails ends the run.
 # ORDER is as-written by default. With at-once or reversed, the first block makes join files, and the others are joins.
 # With captured, the blocks set up the cluster whose traffic capture.sh examines.
 set -euo pipefail
@@ -185,7 +185,7 @@ quarantine_store() {
   on a diststore delete jobs:mail
 }
 
-# reset_masters: makes a the primary and b the secondary again, as the next page shows them.
+# reset_masters: makes a the primary and b the secondary again, as the next runbook shows them.
 reset_masters() {
   local masters
   for _ in {1..6}; do
@@ -199,7 +199,7 @@ reset_masters() {
   fail "a and b are not the masters: $masters"
 }
 
-# prepare PAGE: does what has happened before an operator opens that page.
+# prepare PART: does what has happened before an operator begins that runbook.
 prepare() {
   case $1 in
     move-from-redis) start_redis ;;
@@ -216,14 +216,14 @@ prepare() {
       revoke "$leaked"
       redis_on_a del jobs:mail
       ;;
-    lost-writes) quarantine_store ;;
+    acknowledged-writes-were-lost) quarantine_store ;;
     upgrade)
       [[ $(redis_on_a lindex jobs:mail 2999) == 3000 ]] || fail "the list was not recovered"
       reset_masters
       rm "$work"/[abc]/tmp/diststore_*.deb
       cp "$work"/diststore_0.4.0_*.deb "$work/a/tmp"
       ;;
-    lost-voters)
+    most-voters-are-lost)
       on b service diststored stop
       on a diststore put greeting "only a has this"
       lose a
@@ -232,12 +232,12 @@ prepare() {
   esac
 }
 
-# prepare_block FILE: does what has happened in the middle of a page.
+# prepare_block FILE: does what has happened in the middle of a runbook.
 prepare_block() {
   case ${1##*/}:$(<"$1") in
     *.replace-a-dead-machine.*'diststore join -'*) on b diststore join - <"$work/old.join" ;; # the block repeats it
     *'>>ca.pem'*) resume_gateways ;;
-    *new/a-key.pem*) # not earlier, because the page replaces the CA first
+    *new/a-key.pem*) # not earlier, because the runbook replaces the CA first
       test_new_ca
       add_certificate
       ;;
@@ -245,7 +245,7 @@ prepare_block() {
   esac
 }
 
-# finish PAGE: tests what the page has set up, and what it describes without a block.
+# finish PART: tests what the runbook has set up, and what it describes without a block.
 finish() {
   case $1 in
     first-cluster) count_through_failover ;;
@@ -264,7 +264,7 @@ finish() {
       has "$(on a diststore config apply "$daily.conf")" "skipped the token leaked"
       keeps_configuration a
       ;;
-    lost-masters) keeps_configuration b ;; # after "voters new", and an election that the admin token has forced
+    both-masters-are-lost) keeps_configuration b ;; # after "voters new", and an election forced with the admin token
     turn-on-tls) on a diststore backup /var/tmp/ ;;
     grow)
       stop_counter
@@ -287,8 +287,8 @@ run_block() {
   if grep -q 'token create .* --role write' "$1"; then token=$(tr '\r' '\n' <"$1.out" | grep -Ex '[A-Za-z0-9_=-]{40,}'); fi
 }
 
-# run_page PAGE: runs the blocks of a page in the order in which they are written.
-run_page() {
+# run_part PART: runs the blocks of a runbook in the order in which they are written.
+run_part() {
   local block
   step "$1"
   prepare "$1"
@@ -327,7 +327,7 @@ run_unattended() {
 make_package
 make_hub
 if [[ $order == as-written ]]; then
-  for page in $(cd "$steps" && printf '%s\n' * | cut -d . -f 2 | uniq); do run_page "$page"; done
+  for part in $(cd "$steps" && printf '%s\n' * | cut -d . -f 2 | uniq); do run_part "$part"; done
 elif [[ $order == captured ]]; then
   run_captured
 else
