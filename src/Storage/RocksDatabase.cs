@@ -49,6 +49,8 @@ internal sealed class RocksDatabase : IDisposable
     private readonly Action<StoreFailedException, bool> _onFailed;
     private long _users; // interlocked; negative once closing has begun
     private StoreFailedException? _failure; // the first failure; interlocked
+    private (long Errors, long Sequence) _lastStallCheck;
+    private long _pastErrors; // see EndStallAfterError
 
     /// <param name="db">The database, which this instance owns and disposes.</param>
     /// <param name="onFailed">
@@ -270,12 +272,20 @@ internal sealed class RocksDatabase : IDisposable
     /// room: it waits for RocksDB's recovery from the error, and that recovery waits for the write.
     /// </summary>
     /// <remarks>
-    /// RocksDB counts its errors since it was opened. So after a recovery, the next stall fails the store too, once.
+    /// RocksDB counts its errors since it was opened. No write ends while another one hangs, so the errors from before
+    /// a successful write are over. One caller at a time.
     /// </remarks>
     public void EndStallAfterError()
     {
-        bool hasMetError = ReadProperty(ColumnFamily.Meta, "rocksdb.background-errors") > 0;
-        if (hasMetError && ReadProperty(ColumnFamily.Meta, "rocksdb.is-write-stopped") != 0)
+        long errors = ReadProperty(ColumnFamily.Meta, "rocksdb.background-errors");
+        long sequence = Sequence; // read after the errors, so that any further write is later than those
+        if (sequence > _lastStallCheck.Sequence)
+        {
+            _pastErrors = _lastStallCheck.Errors;
+        }
+
+        _lastStallCheck = (errors, sequence);
+        if (errors > _pastErrors && ReadProperty(ColumnFamily.Meta, "rocksdb.is-write-stopped") != 0)
         {
             Native.rocksdb_cancel_all_background_work(_db.Handle, wait: 0);
         }

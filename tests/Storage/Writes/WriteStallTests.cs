@@ -1,4 +1,6 @@
+using System.Globalization;
 using Diststore.Core.Model.Stores;
+using Diststore.Storage.Bindings;
 using Diststore.Tests.Common;
 
 namespace Diststore.Storage.Tests.Writes;
@@ -60,6 +62,75 @@ public sealed class WriteStallTests : IDisposable
         await using RocksStore again = _folder.Open();
         Assert.InRange(again.State.Last.Sequence, acknowledged, long.MaxValue);
         await again.WriteAsync(("after", "1"));
+    }
+
+    [SkippableFact]
+    public async Task A_stalled_write_goes_on_if_the_disk_was_full_only_earlier()
+    {
+        Needs.Linux("/dev/full");
+        RocksDbHandle handle = RocksDbHandle.Open(_folder.Options.Path, blockCacheBytes: 1 << 20);
+        var database = new RocksDatabase(handle, onFailed: static (_, _) => { });
+        await FailOneFlushAsync(handle);
+        database.EndStallAfterError();
+        SetBackgroundThreads(flushes: 0, compactions: 0);
+        Task writes = Task.Run(() =>
+        {
+            for (byte key = 0; key < 100; key++)
+            {
+                using var batch = new WriteBatch();
+                database.Put(batch, ColumnFamily.Values, [key], new byte[1 << 20]);
+                database.Write(batch);
+            }
+        });
+        await Eventually.TrueAsync(() => ReadTextLog().Contains("Stopping writes", StringComparison.Ordinal));
+
+        database.EndStallAfterError();
+        database.EndStallAfterError();
+        ResumeFlushes();
+
+        await writes.WaitAsync(Eventually.Timeout);
+        Assert.Null(database.Failure);
+        database.Dispose();
+    }
+
+    // Uses the bindings alone, so that only RocksDB notices the error. Returns when it has recovered.
+    private async Task FailOneFlushAsync(RocksDbHandle handle)
+    {
+        var options = new WriteOptions();
+        Assert.True(TryWrite());
+        int lastNumber = Directory
+            .GetFiles(_folder.Options.Path)
+            .Select(static file => "0" + string.Concat(Path.GetFileName(file).Where(char.IsAsciiDigit)))
+            .Max(static digits => int.Parse(digits, CultureInfo.InvariantCulture));
+        for (int number = lastNumber + 1; number <= lastNumber + 2; number++) // a new log takes a number too
+        {
+            File.CreateSymbolicLink(PathOf($"{number:000000}.sst"), "/dev/full");
+        }
+
+        nint flush = Native.rocksdb_flushoptions_create();
+        nint error = 0;
+        Native.rocksdb_flush_cf(handle.Handle, flush, handle[ColumnFamily.Values], ref error);
+        Native.rocksdb_flushoptions_destroy(flush);
+        _ = RocksDbException.TakeMessage(error); // there is none if the recovery was quick
+        await Eventually.TrueAsync(() => HasMetError() && TryWrite());
+
+        bool HasMetError() =>
+            Native.rocksdb_property_int_cf(
+                handle.Handle,
+                handle[ColumnFamily.Meta],
+                "rocksdb.background-errors",
+                out long count
+            ) == 0
+            && count > 0;
+
+        bool TryWrite()
+        {
+            using var batch = new WriteBatch();
+            batch.Put(handle[ColumnFamily.Values], "key"u8, "value"u8);
+            nint failure = 0;
+            Native.rocksdb_write(handle.Handle, options.Handle, batch.Handle, ref failure);
+            return RocksDbException.TakeMessage(failure) == "";
+        }
     }
 
     private static void ResumeFlushes() => SetBackgroundThreads(flushes: 1, RocksDbOptions.MaxCompactions);
