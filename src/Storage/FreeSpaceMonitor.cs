@@ -1,5 +1,7 @@
+using System.Runtime.InteropServices;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Stores;
+using Diststore.Storage.Files;
 using Diststore.Storage.Writes;
 
 namespace Diststore.Storage;
@@ -8,7 +10,7 @@ namespace Diststore.Storage;
 /// Knows the free space of a store's disk. Its properties start a new reading in the background, and do not wait for
 /// it, because a disk may hang. Thread-safe.
 /// </summary>
-internal sealed class FreeSpaceMonitor
+internal sealed partial class FreeSpaceMonitor
 {
     private const string ProbeName = "probe.dbtmp"; // DataDirectory counts this ending among the store's files
     private const int IndexRowOverheadBytes = 16;
@@ -88,7 +90,8 @@ internal sealed class FreeSpaceMonitor
         return _rocksDb.Budget.NeedsOf(_rocksDb.TotalTableBytes, keyBytes);
     }
 
-    // A disk can be full although it reports free bytes: it may lack inodes, or its volume may be thinly provisioned.
+    // A disk can be full although it reports free bytes: it may lack inodes, its volume may be thinly provisioned, or
+    // the user may have a quota. The file is as large as the write buffers, which the next opening writes to the disk.
     private bool CanWriteNewFile()
     {
         try
@@ -97,13 +100,23 @@ internal sealed class FreeSpaceMonitor
             const FileOptions Options = FileOptions.WriteThrough | FileOptions.DeleteOnClose;
             using FileStream probe = File.Create(Path.Combine(_path, ProbeName), bufferSize: 0, Options);
             probe.WriteByte(0);
-            return true;
+            long bytes = _rocksDb.Use(() => Enum.GetValues<ColumnFamily>().Sum(_rocksDb.BufferBytes));
+
+            // Not every file system can allocate, so other errors do not count.
+            return !OperatingSystem.IsLinux()
+                || Allocate(probe.SafeFileHandle, mode: 0, offset: 0, bytes) == 0
+                || !StoreOpenException.IsDiskFull(new IOException(null, Marshal.GetLastPInvokeError()));
         }
         catch (IOException)
         {
             return false;
         }
     }
+
+    // The preallocation of .NET ignores an exceeded quota.
+    [LibraryImport("libc", EntryPoint = "fallocate", SetLastError = true)]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
+    private static partial int Allocate(SafeHandle file, int mode, long offset, long bytes);
 
     // FollowsFullDisk is true if the reading began after a write of the store had found the disk full.
     private sealed record Reading(long? FreeBytes, DiskNeeds Needs, DiskSpace Space, bool FollowsFullDisk);

@@ -183,9 +183,10 @@ internal sealed unsafe class RocksDbHandle : IDisposable
 
 internal sealed class RocksDbException(string message) : Exception(message)
 {
-    /// <summary>Returns whether the text of an error says that the disk has no space left (ENOSPC).</summary>
+    /// <summary>Returns whether the text of an error says that the disk or a quota is full (ENOSPC, EDQUOT).</summary>
     public static bool IsDiskFull(string message) =>
-        message.StartsWith("IO error: No space left on device", StringComparison.Ordinal);
+        message.StartsWith("IO error: No space left on device", StringComparison.Ordinal)
+        || message.EndsWith(": Disk quota exceeded", StringComparison.Ordinal);
 
     /// <summary>
     /// Throws if <paramref name="error"/> points to the native text of an error, and frees that text.

@@ -175,16 +175,21 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         Assert.Equal("3", (await failing.Http.ReadStrongAsync("key")).Text);
     }
 
-    // As on a thinly provisioned volume, the disk reports free bytes all the time.
-    [SkippableFact, Trait("Category", "nightly")]
-    public async Task The_last_master_whose_disk_takes_nothing_despite_free_bytes_serves_reads_until_it_does()
+    // As on a thinly provisioned volume or with a quota, the disk reports free bytes all the time.
+    [SkippableTheory, Trait("Category", "nightly")]
+    [InlineData("fsync,fdatasync,pwrite64", "ENOSPC")]
+    [InlineData("fsync,fdatasync,fallocate", "EDQUOT")] // a small file fits
+    public async Task The_last_master_whose_disk_takes_nothing_despite_free_bytes_serves_reads_until_it_does(
+        string calls,
+        string error
+    )
     {
         Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
         await using ProcessCluster cluster = await StartAsync(1, [], HttpCalls.ShortWait);
         HttpCalls http = cluster[1].Http;
         await http.PutUntilDoneAsync("key", "1", cluster.Tails);
 
-        using (await SyscallFault.InjectAsync(cluster[1].Process, "fsync,fdatasync,pwrite64", "ENOSPC"))
+        using (await SyscallFault.InjectAsync(cluster[1].Process, calls, error))
         {
             Assert.Equal(503, (await http.PutAsync("unknown", "1")).Status);
             var clock = Stopwatch.StartNew();

@@ -230,7 +230,7 @@ internal static class StoreExtensions
 /// <summary>The store's disk has failed. The outcome of the current write is unknown.</summary>
 public sealed class StoreFailedException(string message, Exception? inner = null) : Exception(message, inner)
 {
-    /// <summary>True if the disk has reported that it has no space left (ENOSPC).</summary>
+    /// <summary>True if the disk has reported that it has no space left (ENOSPC, EDQUOT).</summary>
     public bool IsDiskFull { get; init; } = inner is StoreFailedException { IsDiskFull: true };
 }
 
