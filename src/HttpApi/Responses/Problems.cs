@@ -36,7 +36,14 @@ internal static class Problems
         }
 
         byte[] body;
-        if (isJson)
+        if (error.Status == StatusCodes.Status503ServiceUnavailable && IsEventSource(context.Request))
+        {
+            // A browser connects again after the end of a stream, but never after an error. The line is a comment.
+            response.StatusCode = StatusCodes.Status200OK;
+            body = Encoding.UTF8.GetBytes($": {error.Detail.ReplaceLineEndings(" ")}\n\n");
+            response.ContentType = MediaTypeNames.Text.EventStream;
+        }
+        else if (isJson)
         {
             body = JsonText.Serialize(ToDetails(error));
             response.ContentType = MediaTypeNames.Application.ProblemJson;
@@ -64,6 +71,13 @@ internal static class Problems
             is StatusCodes.Status401Unauthorized
                 or StatusCodes.Status403Forbidden
                 or StatusCodes.Status421MisdirectedRequest;
+
+    // With live=false, the client would take an empty stream for complete.
+    private static bool IsEventSource(HttpRequest request) =>
+        request.Headers.Accept == MediaTypeNames.Text.EventStream
+        && request.Path == "/v1/changes"
+        && !request.IsHead()
+        && !string.Equals(request.Query["live"], "false", StringComparison.OrdinalIgnoreCase);
 
     private static void SetHeaders(IHeaderDictionary headers, ApiProblem error, bool isJson)
     {
