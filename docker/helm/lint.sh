@@ -4,6 +4,9 @@ set -euo pipefail
 chart=$(dirname "${BASH_SOURCE[0]}")/diststore
 fail() { echo "FAILED: $*" >&2; exit 1; }
 
+# With this option, an upgrade would ignore the defaults of a newer chart.
+if grep -e --reuse-values "$chart/README.md" "$chart/../test.sh"; then fail "use --reset-then-reuse-values"; fi
+
 helm lint --strict "$chart"
 options=serviceMonitor.enabled=true,prometheusRule.enabled=true,networkPolicy.enabled=true
 options+=,backup.claim=own,existingSecret=own,gateways.replicas=2

@@ -63,8 +63,8 @@ wait_for() { # DESCRIPTION COMMAND...
 }
 
 release() { # HELM_OPTION...
-  helm upgrade --install diststore "$here/diststore" --namespace "$namespace" --reuse-values --timeout 10m "$@" \
-    >/dev/null
+  helm upgrade --install diststore "$here/diststore" --namespace "$namespace" --reset-then-reuse-values \
+    --timeout 10m "$@" >/dev/null
   k rollout status statefulset/diststore --timeout 10m >/dev/null
 }
 
