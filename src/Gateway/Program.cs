@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Invocation;
+using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
@@ -87,13 +88,18 @@ static string Banner(WebApplication app, GatewaySettings settings, string? warni
 static async Task RunUntilStoppedAsync(WebApplication app)
 {
     var cluster = app.Services.GetRequiredService<OperatorCalls>();
-    Task report = ServiceReport.RunAsync(
-        () => ServiceState.Of(cluster.NotReadyReason, cluster.Availability.Reason),
-        CheckThreadPoolAsync,
-        app.Lifetime.ApplicationStopping
-    );
+    var clock = Stopwatch.StartNew();
+    Task report = ServiceReport.RunAsync(ReadState, CheckThreadPoolAsync, app.Lifetime.ApplicationStopping);
     await app.WaitForShutdownAsync();
     await report;
+
+    // The start ends even without a cluster. Otherwise the machine's boot would wait for other machines.
+    ServiceState ReadState()
+    {
+        const int MaxStartSeconds = 30;
+        var state = ServiceState.Of(cluster.NotReadyReason, cluster.Availability.Reason);
+        return clock.Elapsed.TotalSeconds < MaxStartSeconds ? state : state with { IsReady = true };
+    }
 }
 
 // The gateway counts as alive if the thread pool runs tasks.

@@ -1,16 +1,46 @@
 using Diststore.Core.Model.Stores;
+using Diststore.Server.Settings;
 using Diststore.Storage;
 using Diststore.Storage.Files;
 
 namespace Diststore.Silo.Settings;
 
-/// <summary>Chooses the nodes of <c>--nodes N</c> by the folders that an earlier run has left.</summary>
+/// <summary>Chooses the names of nodes by the folders that an earlier run has left.</summary>
 internal static class NodeFolders
 {
     private const string NamePrefix = "node-";
 
     /// <summary>Returns the name of a node. The node's folder has the same name.</summary>
     public static string NameOf(int number) => $"{NamePrefix}{number}";
+
+    /// <summary>
+    /// Returns the name of a node whose settings name neither it nor its folder. A new container has a new host name,
+    /// so the name of the only store wins. The stores of <c>--nodes</c> do not count.
+    /// </summary>
+    /// <exception cref="ConfigurationException">There are several stores, and none has the host name.</exception>
+    public static string ChooseName(string parent, string hostName)
+    {
+        if (!Directory.Exists(parent) || DataDirectory.ContainsStore(Path.Combine(parent, hostName)))
+        {
+            return hostName;
+        }
+
+        string[] names =
+        [
+            .. Directory
+                .GetDirectories(parent, "*", new EnumerationOptions())
+                .Where(DataDirectory.ContainsStore)
+                .Select(static folder => Path.GetFileName(folder))
+                .Except(Enumerable.Range(1, SiloSettings.MaxNodes).Select(NameOf))
+                .Order(StringComparer.Ordinal),
+        ];
+        ConfigurationException.ThrowIf(
+            names.Length > 1,
+            $"{Path.GetFullPath(parent)} has the stores of {string.Join(", ", names)}, but none for the host name "
+                + $"{hostName}. Set Diststore:Node:Name to the one to use, or to a new name for an empty store."
+        );
+        return names.FirstOrDefault(hostName);
+    }
 
     /// <summary>
     /// Returns the names of the nodes to start, normally the first <paramref name="count"/> ones. If an earlier run had

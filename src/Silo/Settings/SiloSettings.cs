@@ -124,6 +124,11 @@ internal sealed record SiloSettings : CommonSettings
         var settings = new SiloSettings();
         if (nodeCount is null)
         {
+            if ((configuration["Diststore:Node:Name"] ?? configuration["Diststore:Data:Path"]) is null)
+            {
+                settings.Node.Name = NodeFolders.ChooseName(DataFolder, hostName: settings.Node.Name);
+            }
+
             settings.Load(configuration);
             settings.CheckPorts(nodeCount: 1);
             if (settings.Http.Port == 0)

@@ -73,6 +73,86 @@ public sealed class ServiceTests
         }
     }
 
+    [Fact, Trait("Category", "nightly")]
+    public async Task A_gateway_without_a_cluster_ends_its_start_and_says_that_it_is_not_ready()
+    {
+        using var directory = new TempDirectory();
+        int[] ports = Ports.Free(2, [IPAddress.Loopback]);
+        using var manager = new ServiceManagerSocket(directory.Path, "notify");
+        using ChildProcess gateway = ChildProcess.Start(
+            directory.Path,
+            "gateway",
+            [
+                .. manager.Prefix(Watchdog),
+                .. Programs.Gateway,
+                $"--Diststore:Http:Port={ports[0]}",
+                $"--Diststore:Cluster:Join=127.0.0.1:{ports[1]}",
+            ]
+        );
+
+        await manager.ReceiveUntilAsync("READY=1\nSTATUS=Not ready: the gateway has not yet found");
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task The_boot_does_not_wait_for_a_node()
+    {
+        Skip.If(Programs.Find("systemd-analyze") is null, "systemd is not installed");
+        using var units = new TempDirectory();
+        string unit = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "packaging/debian/diststored.service"));
+        await File.WriteAllTextAsync(units["node.service"], unit.Replace("@HARDENING@", "", StringComparison.Ordinal));
+        await File.WriteAllTextAsync(units["boot.target"], "[Unit]\nWants=node.service\n");
+
+        (_, string dump) = await ChildProcess.RunAsync(
+            units.Path,
+            ["env", "SYSTEMD_LOG_LEVEL=debug", "systemd-analyze", "verify", units["boot.target"], units["node.service"]]
+        );
+
+        Assert.Contains("Wants: node.service", dump, StringComparison.Ordinal);
+        Assert.DoesNotContain("After: node.service", dump, StringComparison.Ordinal);
+        string ofNode = dump[dump.LastIndexOf("-> Unit node.service", StringComparison.Ordinal)..];
+        string[] kept = ["Requires: sysinit", "After: basic", "Conflicts: shutdown", "Before: shutdown"];
+        Assert.All(kept, order => Assert.Contains(order, ofNode, StringComparison.Ordinal));
+    }
+
+    [Fact, Trait("Category", "nightly")]
+    public async Task A_node_with_another_host_name_uses_the_only_store_of_its_volume_and_refuses_several()
+    {
+        using var volume = new TempDirectory();
+        await RunNodeAsync(["--name", "former-host"], static http => http.PutUntilDoneAsync("key", "1"));
+
+        await RunNodeAsync([], static async http =>
+        {
+            Answer answer = await HttpCalls.UntilKnownAsync(() => http.ReadStrongAsync("key"));
+            Assert.Equal((200, "former-host"), (answer.Status, answer.Node));
+        });
+
+        await RunNodeAsync(["--name", "second"], static http => http.PutUntilDoneAsync("key", "2"));
+        (int exit, string output) = await ChildProcess.RunAsync(volume.Path, [.. Programs.Silo, "--http-port", "0"]);
+        Assert.Equal(1, exit);
+        Assert.Contains("former-host, second", output, StringComparison.Ordinal);
+        Assert.Equal(2, Directory.GetDirectories(volume["data"]).Length);
+
+        async Task RunNodeAsync(string[] arguments, Func<HttpCalls, Task> use)
+        {
+            int[] ports = Ports.Free(3, [IPAddress.Loopback]);
+            using ChildProcess node = ChildProcess.Start(
+                volume.Path,
+                $"{Guid.NewGuid()}",
+                [
+                    .. Programs.Silo,
+                    .. arguments,
+                    $"--Diststore:Http:Port={ports[0]}",
+                    $"--Diststore:Silo:Port={ports[1]}",
+                    $"--Diststore:Silo:GatewayPort={ports[2]}",
+                    "--Diststore:Multicast:Enabled=false",
+                ]
+            );
+            using var http = new HttpCalls(IPAddress.Loopback, ports[0]);
+            await Readiness.WaitAsync("the node", http, node);
+            await use(http);
+        }
+    }
+
     [Fact, Trait("Category", "long")]
     public async Task A_backup_is_verified_without_a_store_and_a_damaged_one_is_refused_with_a_sentence()
     {
