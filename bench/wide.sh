@@ -130,10 +130,10 @@ time_sync() { # COUNT
 }
 
 export DISTSTORE_URL=${url[${places[-1]}]}
-at_primary flushall >/dev/null
+"${cli[@]}" delete --all --yes >/dev/null 2>>"$work/jobs.log"
 job put 1 "${cli[@]}" put first value
 job get 1 "${cli[@]}" get first
-at_primary flushall >/dev/null
+"${cli[@]}" delete --all --yes >/dev/null 2>>"$work/jobs.log"
 sizes=($((entries / 10)) "$entries" $((entries * 10)))
 for count in "${sizes[@]}"; do time_transfers "$count"; done
 if selected expiry; then for count in "${sizes[@]}"; do time_expiry "$count"; done; fi
