@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the memory and the disk of two masters as the number of keys grows. One has the default settings, and the other,
-# which is the primary, those of docs/guides/sizing.md for a machine with 1 GiB. Prints a table in Markdown.
+# which is the primary, those of docs/reference/limits.md for a machine with 1 GiB. Prints a table in Markdown.
 #
 #   bench/sizing.sh [KEYS...]        default: 100,000, a million and ten million
 set -euo pipefail

@@ -32,8 +32,8 @@ internal sealed class NodeReserve(DriveInfo data, DriveInfo target, long keptByt
     }
 
     /// <summary>
-    /// Returns the room that the node needs as a master (docs/guides/sizing.md), even if it is down. On another disk,
-    /// which can be that of the system, a tenth stays free.
+    /// Returns the room that the node needs as a master (docs/reference/limits.md), even if it is down. On another
+    /// disk, which can be that of the system, a tenth stays free.
     /// </summary>
     public static NodeReserve ForMaster(ServerSettings? settings, DriveInfo target, long dataBytes) =>
         FindSharedDisk(settings, target) is { } data

@@ -23,7 +23,7 @@ public sealed record DataOptions
 
     /// <summary>
     /// Memory for caching the data on disk. A master needs a further quarter for write buffers, and more besides: see
-    /// docs/guides/sizing.md.
+    /// docs/reference/limits.md.
     /// </summary>
     [Range(typeof(ByteSize), "1 MiB", "1024 GiB")]
     public ByteSize CacheBytes { get; set; } = ByteSize.FromMiB(256);
