@@ -15,7 +15,7 @@ namespace Diststore.Simulation.Harness;
 
 /// <summary>
 /// A whole cluster in one thread, under random load and random faults. After the run it checks the rules of
-/// <c>docs/design/invariants.md</c>, and that the cluster has recovered.
+/// <c>docs/design/failover.md#invariants</c>, and that the cluster has recovered.
 /// </summary>
 internal sealed partial class SimCluster
 {
