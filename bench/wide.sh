@@ -97,7 +97,7 @@ time_transfers() { # COUNT
 
 # All entries expire in the same second. The time before it must suffice to store them.
 time_expiry() { # COUNT
-  local at=$(($(date +%s) + 2 + $1 / 10000))
+  local at=$(($(date +%s) + 10 + $1 / 1000))
   lines "$1" '{"key":"mortal/%09d","text":"%s","expiresAt":"'"$(date -u -d @$at +%FT%TZ)"'"}' >"$work/entries"
   "${cli[@]}" import "$work/entries" >/dev/null 2>>"$work/jobs.log"
   (($(date +%s) < at)) || { say "the entries were stored too slowly to expire together"; exit 1; }
