@@ -209,6 +209,14 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
             return fixedAnswer;
         }
 
+        if (
+            request is CommandRequest { Commands: var commands }
+            && commands.All(static command => command is ForgetHistory)
+        )
+        {
+            return new WriteResult(WriteOutcome.Done, default, Name); // this store keeps no history
+        }
+
         var pending = new WaitingWrite(request, Instruments);
         lock (_idempotencyRecords)
         {

@@ -72,10 +72,8 @@ internal sealed class WitnessScenarios
             Stop(away);
             Write(keys: 20);
             SimNode lost = Primary;
-            Assert.Equal(
-                2,
-                _cluster.Call(lost, static node => node.ListAsync(ListQuery.OfTotals)).Value!.Totals!.Disks
-            );
+            ListResult page = _cluster.Call(lost, static node => node.ListAsync(ListQuery.OfTotals)).Value!;
+            Require(page.Totals!.Disks == 2, "writes are not on two disks");
             LoseDisk(lost);
             _cluster.StartIfDown(away);
             Write(keys: 2);
@@ -162,6 +160,11 @@ internal sealed class WitnessScenarios
             Task writing = WriteUntilReplacedAsync(deposed);
             for (int i = 0; i < 15_000 && away.Node!.Role != NodeRole.Primary; i++)
             {
+                if (i % 20 == 0)
+                {
+                    _ = deposed.Node!.GetAsync("new", new ReadOptions(IsStrong: true)).AsTask(); // renews the lease
+                }
+
                 await Task.Delay(TimeSpan.FromMilliseconds(1), away.Clock);
             }
 
