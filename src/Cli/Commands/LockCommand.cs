@@ -47,6 +47,11 @@ internal sealed class LockCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
+        if (parsed.Tokens.All(static token => token.Value != "--"))
+        {
+            throw new UsageException("the command must follow --, so that it keeps its options");
+        }
+
         TimeSpan term = Durations.Parse(parsed.GetValue(_term) ?? "30s");
         await using DiststoreLease? lease = await AcquireAsync(client, parsed, term, cancellationToken);
         if (lease is null)

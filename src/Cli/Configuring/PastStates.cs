@@ -93,7 +93,10 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
     {
         if (!text.Contains(':') && !text.Contains('-'))
         {
-            return history.Now - Durations.Parse(text);
+            // A bare number may be the end of a version.
+            return text is [.., >= '0' and <= '9']
+                ? throw new UsageException($"'{text}' is neither a version, such as 3-1042, nor a time, such as 10m")
+                : history.Now - Durations.Parse(text);
         }
 
         bool isValid = DateTime.TryParse(

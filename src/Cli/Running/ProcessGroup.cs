@@ -16,9 +16,10 @@ internal sealed partial class ProcessGroup : IDisposable
     private const int SignalKill = 9;
     private const int SignalTerminate = 15;
 
-    // Leaves a guard in the command's process group. It waits until the pipe $0 is closed, and then kills the group.
+    // Leaves a guard in the command's process group. It waits until the pipe $1 is closed, and then kills the group. It
+    // is no child of the command, which may wait for all its children.
     private const string Guard =
-        "(trap '' HUP INT QUIT TERM; read _ </dev/fd/$0; kill -s KILL 0) >/dev/null 2>&1 & exec \"$@\"";
+        "( (trap '' HUP INT QUIT TERM; read _ </dev/fd/$1; kill -s KILL 0) >/dev/null 2>&1 & ); shift; exec \"$@\"";
 
     private readonly AnonymousPipeServerStream _lifeline = new(PipeDirection.Out, HandleInheritability.Inheritable);
     private readonly List<PosixSignalRegistration> _signals = [];
@@ -29,7 +30,7 @@ internal sealed partial class ProcessGroup : IDisposable
         ProcessStartInfo start = OperatingSystem.IsLinux()
             ? new(
                 new ExternalProgram(terminal, "setsid").Find(),
-                ["/bin/sh", "-c", Guard, _lifeline.GetClientHandleAsString(), .. command]
+                ["/bin/sh", "-c", Guard, "diststore", _lifeline.GetClientHandleAsString(), .. command]
             )
             : new(command[0], command[1..]);
         configure(start);

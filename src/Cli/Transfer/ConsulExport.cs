@@ -26,8 +26,14 @@ internal static class ConsulExport
 
     private static byte[] ToLine(JsonNode? entry)
     {
-        string? key = (string?)entry?["key"];
-        byte[] value = Convert.FromBase64String((string?)entry?["value"] ?? "");
+        // An array of other entries, such as an export in brackets, must not empty its keys.
+        if (entry is not JsonObject members || !members.ContainsKey("flags") || !members.ContainsKey("value"))
+        {
+            throw new FormatException("each entry needs the members key, flags and value");
+        }
+
+        string? key = (string?)entry["key"];
+        byte[] value = Convert.FromBase64String((string?)entry["value"] ?? "");
         if (key is [.., '/'] && value is [])
         {
             return [];
@@ -47,9 +53,9 @@ internal static class ConsulExport
     {
         try
         {
-            return value.AsSpan().TrimStart(" \t\r\n"u8) is [(byte)'{', ..] && JsonNode.Parse(value) is JsonObject;
+            return ConfigurationValues.ReadJson(name: "", value).AsSpan().TrimStart() is ['{', ..];
         }
-        catch (JsonException)
+        catch (FormatException)
         {
             return false; // such as a template
         }

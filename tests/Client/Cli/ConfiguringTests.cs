@@ -128,6 +128,7 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
         await RunAsync(0, "rollback", Key, "--to", $"{first.Version}");
         Assert.Equal(["a application/json {}"], await EntriesAsync());
         await RunAsync(1, "rollback", Key, "--to", "1-999");
+        await RunAsync(2, "rollback", Key, "--to", "999");
 
         string[] lines = (await RunAsync(0, "history", Key)).Output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
         Assert.Equal(["2", "(absent)", "2", "{}", "(absent)"], lines.Select(static line => line.Split('\t')[^1]));
@@ -229,6 +230,30 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
             ["""Db application/json {"a":1}""", "Empty text/plain ", "Page text/plain {{x}}"],
             await EntriesAsync()
         );
+    }
+
+    [Fact]
+    public async Task Another_array_is_not_taken_for_an_export_of_Consul()
+    {
+        Save("array.json", """[{"key": "config/shop/Db", "text": "db1"}]""");
+
+        await RunAsync(2, "import", _folder["array.json"]);
+
+        Assert.Empty(await EntriesAsync());
+    }
+
+    [Fact]
+    public async Task A_rollback_makes_a_key_permanent_again_that_has_got_an_expiry()
+    {
+        await _client.PutAsync(Prefix + "a", "good");
+        _time.Advance(TimeSpan.FromHours(1));
+        await RunAsync(0, "touch", Prefix + "a", "--ttl", "10");
+        await _client.PutAsync(Prefix + "a", "bad");
+        _time.Advance(TimeSpan.FromMinutes(1));
+
+        await RunAsync(0, "rollback", Prefix + "a", "--to", "10m");
+
+        Assert.Equal(["a text/plain good"], await EntriesAsync());
     }
 
     private void Save(string name, string text)

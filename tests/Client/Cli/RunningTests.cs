@@ -39,6 +39,17 @@ public sealed class RunningTests : IAsyncLifetime, IDisposable
         Assert.Null(await _client.GetAsync("job"));
     }
 
+    [SkippableFact]
+    public async Task A_command_has_no_child_that_it_has_not_started()
+    {
+        Needs.Linux("/proc");
+
+        await RunAsync("""exec grep -ls "^PPid:.$$\$" /proc/[0-9]*/status >"$0" """, "lock", "job");
+
+        Assert.True(File.Exists(_folder["notes"]));
+        Assert.Equal("", Notes);
+    }
+
     [Fact]
     public async Task A_held_lock_and_a_key_with_another_use_run_nothing()
     {

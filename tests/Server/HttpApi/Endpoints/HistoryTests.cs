@@ -92,19 +92,20 @@ public sealed class HistoryTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
-    public async Task An_equal_value_a_new_expiry_and_other_keys_leave_no_record_but_an_expiry_does()
+    public async Task An_equal_value_a_renewal_and_other_keys_leave_no_record_but_a_first_expiry_and_its_end_do()
     {
         await _redis.AskAsync("SET config/shop/a 1");
         await _redis.AskAsync("SET config/shop/a 1");
+        await _redis.AskAsync("EXPIRE config/shop/a 500");
         await _redis.AskAsync("EXPIRE config/shop/a 5");
         await PutAsync("other", "1");
-        Assert.Equal(["shop absent"], await RecordsAsync("config/shop/a"));
+        Assert.Equal(["shop 1", "shop absent"], await RecordsAsync("config/shop/a"));
         Assert.Null((await ReadAsync("/other"))["completeSince"]);
 
         _time.Advance(TimeSpan.FromSeconds(5));
         await _redis.AskAsync("DEL config/shop/a");
 
-        Assert.Equal(["#expiry 1", "shop absent"], await RecordsAsync("config/shop/a"));
+        Assert.Equal(["#expiry 1", "shop 1", "shop absent"], await RecordsAsync("config/shop/a"));
     }
 
     [Fact]
@@ -164,6 +165,17 @@ public sealed class HistoryTests : IAsyncLifetime, IDisposable
         await PutAsync("config/a", new string('v', bytes));
         Settings = Settings with { DataMaxBytes = _server.Stored.State.LiveBytes };
         Assert.Equal(HttpStatusCode.InsufficientStorage, (await PutAsync("other", "1")).StatusCode);
+
+        await _http.DeleteAsync("/v1/kv/config/a");
+
+        Assert.Equal(HttpStatusCode.Created, (await PutAsync("other", "1")).StatusCode);
+    }
+
+    [Fact]
+    public async Task The_records_of_a_delete_do_not_fill_the_store()
+    {
+        await PutAsync("config/a", new string('v', 60_000));
+        Settings = Settings with { DataMaxBytes = _server.Stored.State.LiveBytes + 10_000 };
 
         await _http.DeleteAsync("/v1/kv/config/a");
 

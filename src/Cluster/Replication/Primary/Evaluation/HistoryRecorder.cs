@@ -44,8 +44,11 @@ internal sealed class HistoryRecorder(NodeContext context)
             return;
         }
 
+        // Records must not fill the store, or a delete could block other writes.
+        long quota = context.ClusterSettings.DataMaxBytes;
+        long room = keys.IsStoreFull ? 0 : (quota > 0 ? quota : long.MaxValue) - context.State.LiveBytes;
         Dictionary<string, KeyState> loaded = [];
-        List<(Replacement, bool)> changes = await LoadAsync(batch.Replacements, keys, loaded);
+        List<(Replacement, bool)> changes = await LoadAsync(batch.Replacements, keys, room, loaded);
         Dictionary<string, HistoryIndex> indexes = [];
         foreach (((Entry entry, KeyState state, string? writer), bool keepsValue) in changes)
         {
@@ -63,7 +66,7 @@ internal sealed class HistoryRecorder(NodeContext context)
             // The cluster's time can go back a little in a failover.
             long time = Math.Max(now, index.Times.LastOrDefault());
             byte[] record = Encode(entry, former, keepsValue ? value : null, writer, time);
-            bool needsRoom = keys.IsStoreFull || writer == Eviction;
+            bool needsRoom = record.Length >= room || writer == Eviction;
             bool freesNothing = needsRoom && entry.IsTombstone && former!.ValueBytes <= 2 * record.Length;
             if (former?.Format.Type > 0 || freesNothing)
             {
@@ -71,6 +74,7 @@ internal sealed class HistoryRecorder(NodeContext context)
                 continue;
             }
 
+            room -= record.Length;
             batch.AddSystemKey(index.RecordKeyOf(index.Next), record);
             indexes[indexKey] = index.Add(time);
         }
@@ -81,10 +85,12 @@ internal sealed class HistoryRecorder(NodeContext context)
         }
     }
 
+    // A renewal of the expiry is no change. A first expiry is one, because a rollback must restore a permanent key.
     private static bool IsUnchanged(Entry entry, EntryHeader former, byte[]? value, DateTimeOffset now) =>
         (entry.Value, value) is ({ } next, { } old)
         && former.Format is { Type: 0 }
         && former.Format == entry.Format
+        && (former.ExpiresAt is null) == (entry.ExpiresAt is null)
         && !former.HasExpired(now)
         && old.SequenceEqual(next);
 
@@ -104,6 +110,7 @@ internal sealed class HistoryRecorder(NodeContext context)
     private async ValueTask<List<(Replacement, bool)>> LoadAsync(
         List<Replacement> replacements,
         KeySpace keys,
+        long room,
         Dictionary<string, KeyState> values
     )
     {
@@ -120,8 +127,8 @@ internal sealed class HistoryRecorder(NodeContext context)
             }
 
             int bytes = change.Former.Live?.ValueBytes ?? 0;
-            bool hasRoom = !keys.IsStoreFull && change.Writer != Eviction && keptBytes < MaxBatchBytes;
-            bool keepsValue = hasRoom && bytes <= MaxValueBytes;
+            bool hasRoom = keptBytes + bytes < Math.Min(room / 2, MaxBatchBytes); // half is for Base64 and the JSON
+            bool keepsValue = hasRoom && change.Writer != Eviction && bytes <= MaxValueBytes;
             keptBytes += keepsValue ? bytes : 0;
             changes.Add((change, keepsValue));
             if (
