@@ -93,7 +93,7 @@ internal sealed class StatsRoutes(IClusterStats cluster)
     private static HotKeyBody ToBody(HotKey key) =>
         new(
             key.Key,
-            RoundRate(key.RequestsPerSecond),
+            Math.Round(key.RequestsPerSecond, 2), // one request in the window must not be 0
             key.Nodes,
             key.Header is null ? null : KnownHeaders.MediaTypeOf(key.Header.Format),
             key.Header?.ValueBytes

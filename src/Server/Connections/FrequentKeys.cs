@@ -12,9 +12,6 @@ namespace Diststore.Server.Connections;
 /// <param name="capacity">The maximum number of items. A key with over 1/capacity of all requests is found.</param>
 internal sealed class FrequentKeys(int capacity)
 {
-    // Items that have decayed below this weight are dropped.
-    private const double MinWeight = 0.01;
-
     private readonly Dictionary<string, int> _indexes = []; // the index in _items of each key
     private readonly List<Item> _items = [];
 
@@ -39,19 +36,6 @@ internal sealed class FrequentKeys(int capacity)
             _indexes.Remove(_items[rarest].Key);
             _indexes.Add(key, rarest);
             _items[rarest] = new Item(key, Weight: _items[rarest].Weight + requests, Requests: requests);
-        }
-    }
-
-    /// <summary>Multiplies all weights and requests by a factor. Drops the keys that were not used for long.</summary>
-    public void Decay(double factor)
-    {
-        _items.RemoveAll(item => item.Weight * factor < MinWeight);
-        _indexes.Clear();
-        for (int i = 0; i < _items.Count; i++)
-        {
-            Item item = _items[i];
-            _items[i] = item with { Weight = item.Weight * factor, Requests = item.Requests * factor };
-            _indexes.Add(item.Key, i);
         }
     }
 

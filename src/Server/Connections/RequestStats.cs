@@ -12,7 +12,7 @@ namespace Diststore.Server.Connections;
 public sealed class RequestStats(ConnectionLimit connections, ServerOptions options, TimeProvider time) : IRequestStats
 {
     /// <summary>
-    /// The number of keys that are tracked. Beyond this number, the key with the fewest requests is dropped.
+    /// The number of keys that are tracked at a time. Beyond this number, the key with the fewest requests is dropped.
     /// </summary>
     internal const int MaxKeys = 1024;
 
@@ -23,11 +23,9 @@ public sealed class RequestStats(ConnectionLimit connections, ServerOptions opti
 
     private readonly Lock _lock = new();
 
-    // _lock guards all fields below. Older counts fade out within a window: rates and latencies within _requestWindow,
-    // and the requests for hot keys within _keyWindow.
+    // _lock guards all fields below. Older rates and latencies fade out within _requestWindow.
     private readonly DecayingWindow _requestWindow = new(TimeSpan.FromSeconds(5));
-    private readonly DecayingWindow _keyWindow = new(TimeSpan.FromSeconds(HotKeys.WindowSeconds));
-    private readonly FrequentKeys _hotKeys = new(MaxKeys);
+    private readonly RecentKeys _hotKeys = new(MaxKeys, time);
     private readonly LatencyHistogram _readLatencies = new();
     private readonly LatencyHistogram _writeLatencies = new();
     private readonly SampleRate _readSampler = new();
@@ -38,7 +36,6 @@ public sealed class RequestStats(ConnectionLimit connections, ServerOptions opti
     private readonly Dictionary<string, long> _writesByToken = [];
     private readonly RequestCounts[] _totals = new RequestCounts[Enum.GetValues<ClientPortKind>().Length];
     private RequestCounts _decayedCounts; // of all connections, in _requestWindow
-    private double _keyRequests; // the estimated requests for all keys, in _keyWindow
     private double _processorSeconds; // of this process, in _requestWindow
     private TimeSpan _processorTime = Environment.CpuUsage.TotalTime; // at the last collection
     private long _collectedAt = time.GetTimestamp(); // of the last collection; read also without the lock
@@ -153,7 +150,7 @@ public sealed class RequestStats(ConnectionLimit connections, ServerOptions opti
                 lock (_lock)
                 {
                     _readSampler.OnSample();
-                    AddKeyRequest(key, weight);
+                    _hotKeys.Add(key, weight);
                 }
             }
         }
@@ -178,14 +175,15 @@ public sealed class RequestStats(ConnectionLimit connections, ServerOptions opti
             // Hits are the reads less the forwarded reads. The two are counted at different moments, so the difference
             // can briefly be negative.
             rates = rates with { Hits = Math.Max(0, rates.Hits) };
+            (double keyRequests, KeyStats[] keys) = _hotKeys.ReadRates(withKeys);
             return new ProcessStats(
                 options.Name,
                 rates,
                 _readLatencies.Percentile(LatencyPercentile),
                 _writeLatencies.Percentile(LatencyPercentile),
                 openConnections,
-                _keyRequests / _keyWindow.Seconds,
-                withKeys ? TopKeys() : [],
+                keyRequests,
+                keys,
                 ReadCommandStats?.Invoke(),
                 memoryBytes,
                 _processorSeconds / _requestWindow.Seconds
@@ -206,7 +204,7 @@ public sealed class RequestStats(ConnectionLimit connections, ServerOptions opti
             latencies.Add(latency, weight);
             foreach (string key in keys)
             {
-                AddKeyRequest(key, weight);
+                _hotKeys.Add(key, weight);
             }
         }
     }
@@ -236,12 +234,6 @@ public sealed class RequestStats(ConnectionLimit connections, ServerOptions opti
 
     private SampleRate SamplerOf(bool isWrite) => isWrite ? _writeSampler : _readSampler;
 
-    private void AddKeyRequest(string key, int weight)
-    {
-        _keyRequests += weight;
-        _hotKeys.Add(key, weight);
-    }
-
     // Does nothing if the lock is taken, so no request waits here. Two collections in a row do no harm.
     private void TryCollectAll()
     {
@@ -266,12 +258,9 @@ public sealed class RequestStats(ConnectionLimit connections, ServerOptions opti
         double elapsed = time.GetElapsedTime(_collectedAt, now).TotalSeconds;
         Volatile.Write(ref _collectedAt, now);
         _requestWindow.Advance(elapsed);
-        _keyWindow.Advance(elapsed);
         _decayedCounts = _decayedCounts.Times(_requestWindow.OldCountsFactor);
         _readLatencies.Decay(_requestWindow.OldCountsFactor);
         _writeLatencies.Decay(_requestWindow.OldCountsFactor);
-        _hotKeys.Decay(_keyWindow.OldCountsFactor);
-        _keyRequests *= _keyWindow.OldCountsFactor;
         foreach (TrackedConnection connection in connections.OpenConnections)
         {
             Collect(connection.Stats, _requestWindow.NewCountsFactor);
@@ -300,9 +289,4 @@ public sealed class RequestStats(ConnectionLimit connections, ServerOptions opti
         _totals[(int)connection.Port] = _totals[(int)connection.Port].Plus(counts);
         _decayedCounts = _decayedCounts.Plus(counts.Times(decayFactor));
     }
-
-    private KeyStats[] TopKeys() =>
-        ProcessStats.MostUsed(
-            _hotKeys.Items.Select(item => new KeyStats(item.Key, item.Requests / _keyWindow.Seconds))
-        );
 }

@@ -23,8 +23,6 @@ public sealed class MonitoringTests
         FrequentKeys.Item top = keys.Items.MaxBy(static item => item.Requests);
         Assert.Equal("hot", top.Key);
         Assert.InRange(top.Requests, 8_000, 10_000);
-        keys.Decay(1e-9);
-        Assert.Empty(keys.Items);
     }
 
     [Fact]

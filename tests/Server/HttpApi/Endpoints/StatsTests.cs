@@ -118,6 +118,32 @@ public sealed class StatsTests : IAsyncLifetime
         Assert.Equal([60, 7], Numbers(hot, "seconds", "requestsPerSecond"));
     }
 
+    [Fact]
+    public async Task A_hot_key_has_the_rate_of_the_last_minute_also_after_a_quiet_hour()
+    {
+        _time.AdvanceSeconds(3600);
+        await SendAsync("shop", HttpMethod.Get, "/v1/kv/once");
+        Assert.Equal([("once", 0.02)], await RatesAsync());
+
+        for (int second = 0; second < 60; second++)
+        {
+            await SendAsync("shop", HttpMethod.Post, "/v1/read", """{"keys":["steady"]}""");
+            await SendAsync("shop", HttpMethod.Get, "/v1/kv/steady");
+            await RatesAsync(); // a request is counted after its response, but before the next request
+            _time.AdvanceSeconds(1);
+        }
+
+        Assert.Equal([("steady", 2.0)], await RatesAsync());
+        _time.AdvanceSeconds(60);
+        Assert.Empty(await RatesAsync());
+
+        async Task<IEnumerable<(string, double)>> RatesAsync() =>
+            (await JsonAsync("/v1/hot"))
+                .GetProperty("keys")
+                .EnumerateArray()
+                .Select(static key => (key.GetProperty("key").GetString()!, Numbers(key, "requestsPerSecond")[0]));
+    }
+
     [Theory]
     [InlineData("/v1/activity?limit=1")]
     [InlineData("/v1/hot?limit=0")]
