@@ -15,7 +15,7 @@ updates:
 
   # An update of the dashboard's libraries fails .ci/run until vendor/build.sh has bundled them again.
   - package-ecosystem: npm
-    directories: [/src/HttpApi/Dashboard/vendor, /tests/EndToEnd/Redis/Scripts]
+    directories: [/.ci/javascript, /src/HttpApi/Dashboard/vendor, /tests/EndToEnd/Redis/Scripts]
     schedule:
       interval: monthly
     groups:

@@ -7,7 +7,9 @@ const repeatMs = 15_000; // how long a write is repeated while a failover may be
 
 // The tab's session storage keeps the token through a reload. Closing the tab removes it.
 const tokenItem = 'diststore-token';
-let token = sessionStorage.getItem(tokenItem);
+const token = sessionStorage.getItem(tokenItem);
+
+export let writesDone = 0;
 
 /** A failed request: the node refused it, or did not answer. */
 export class ApiError extends Error {
@@ -18,35 +20,37 @@ export class ApiError extends Error {
     super(detail);
     this.status = status;
     this.type = type;
+    this.isOutage = [0, 502, 503, 504].includes(status); // a proxy answers 502 or 504 for a node that is down
   }
 }
 
 export const hasToken = () => token !== null;
 
-/** True if the node has refused the access token that is in use now, and not an earlier one. */
-export const isTokenRefused = error => error?.status === 401 && token !== null && error.token === token;
-
-export function setToken(text) {
-  token = text || null;
-  if (token) {
-    sessionStorage.setItem(tokenItem, token);
+/** Loads the page again with another token, so that nothing stays that was read with this one. */
+export function restartWith(text) {
+  if (text) {
+    sessionStorage.setItem(tokenItem, text);
   } else {
     sessionStorage.removeItem(tokenItem);
   }
+  location.reload();
 }
 
 /**
  * Sends a request and returns the response if it is a success; otherwise throws an {@link ApiError}.
- * The time limit covers the headers. A body may take longer, such as a stream of changes or a backup.
+ * The time limit covers the headers. A body may take longer, such as a backup.
+ * @param {string} path
+ * @param {{method?: string, headers?: object, body?: BodyInit, timeout?: number}} [options]
  */
-export async function send(path, { method = 'GET', headers = {}, body, signal, timeout = timeoutMs } = {}) {
+export async function send(path, { method = 'GET', headers = {}, body, timeout = timeoutMs } = {}) {
+  if (/[^ -~]/.test(token ?? '')) throw new ApiError(401, 'unauthorized', 'a token has only ASCII characters');
   // By this header, the node recognizes its own page behind a proxy, and notices if the proxy has changed a key.
   const allHeaders = { ...headers, 'Diststore-Path-Length': decodeURIComponent(path.split('?')[0]).length };
-  const sentToken = token;
   if (token) allHeaders.Authorization = `Bearer ${token}`;
   const limit = new AbortController();
   const timer = setTimeout(() => limit.abort(), timeout);
-  const signals = signal ? [limit.signal, signal] : [limit.signal];
+  // Without an answer, the request may have arrived, so a write may have been done.
+  const unansweredType = method === 'GET' ? 'not-known' : 'outcome-unknown';
   let response;
   try {
     // The address is relative to the folder "ui", because a proxy may serve the node below a path.
@@ -56,19 +60,16 @@ export async function send(path, { method = 'GET', headers = {}, body, signal, t
       body,
       credentials: 'omit',
       cache: 'no-store', // makes reads strong, so the dashboard shows a change that it has just made
-      signal: AbortSignal.any(signals),
+      signal: limit.signal,
     });
-  } catch (error) {
-    if (signal?.aborted) throw error;
-    // The request may have arrived, so a write may have been done.
-    const type = ['GET', 'HEAD'].includes(method) ? 'not-known' : 'outcome-unknown';
-    throw new ApiError(0, type, 'the node does not answer');
+  } catch {
+    throw new ApiError(0, unansweredType, 'the node does not answer');
   } finally {
     clearTimeout(timer);
   }
 
   if (response.ok) return response;
-  throw Object.assign(await problemOf(response), { token: sentToken });
+  throw await problemOf(response, unansweredType);
 }
 
 /** Reads a path, and returns the parsed JSON. */
@@ -88,11 +89,12 @@ export async function write(path, options) {
   let unknownOutcome = null; // the error of an attempt that may have been done
   for (;;) {
     try {
-      return await send(path, { ...options, headers });
+      await send(path, { ...options, headers });
+      writesDone++;
+      return;
     } catch (error) {
       const isPositionExpired = error.type === 'position-expired';
-      const isUnavailable = error.status === 0 || error.status === 503;
-      if (!isPositionExpired && !isUnavailable) throw error;
+      if (!isPositionExpired && !error.isOutage) throw error;
       if (error.type === 'outcome-unknown' && headers['Idempotency-Position'] !== 'none') {
         unknownOutcome = error;
         headers['Idempotency-Repeat'] = 'true';
@@ -123,10 +125,11 @@ export async function within(ms, result) {
   }
 }
 
-async function problemOf(response) {
+async function problemOf(response, unansweredType) {
   const problem = await response.json().catch(() => ({}));
-  const type = (problem.type ?? '').split(':').at(-1);
-  const error = new ApiError(response.status, type, problem.detail ?? `status ${response.status}`);
+  // An error without a type comes from a proxy, which may have passed a write on.
+  const type = problem.type?.split(':').at(-1) ?? (response.status >= 502 ? unansweredType : '');
+  const error = new ApiError(response.status, type, problem.detail ?? `the answer has the status ${response.status}`);
   error.position = response.headers.get('Idempotency-Position');
   return error;
 }

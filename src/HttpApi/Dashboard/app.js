@@ -1,13 +1,19 @@
 // The frame of the dashboard: the header, the access token, and the view that the address names.
 
 import { html, render, useEffect, useState } from './vendor.js';
-import { hasToken, isTokenRefused, setToken } from './api.js';
-import { refreshFeeds, useFeed } from './feeds.js';
+import { isAnyRunning, Notices } from './actions.js';
+import { hasToken, restartWith } from './api.js';
+import { ask } from './dialogs.js';
+import { drafts, isChanged } from './drafts.js';
+import { redraw, useFeed, useRedraw } from './feeds.js';
 import { EventsPage } from './events.js';
+import { sentence } from './format.js';
 import { HotPage } from './hot.js';
 import { KeysPage } from './keys.js';
+import { NodeLink } from './nodes.js';
 import { OperatePage } from './operate.js';
 import { Overview } from './overview.js';
+import { rules, unknownSince } from './present.js';
 
 const views = [
   ['', 'Overview', Overview],
@@ -17,25 +23,27 @@ const views = [
   ['operate', 'Operate', OperatePage],
 ];
 
+// These views show nothing but the present state.
+const needState = [Overview, HotPage];
+
 function App() {
-  const { value: cluster, error } = useFeed('/v1/cluster', 1_000);
+  useRedraw();
+  const state = useFeed('/v1/cluster', 1_000);
+  const { value: cluster, error } = state;
   const { value: stats } = useFeed('/v1/activity', 1_000);
-  const { value: access } = useFeed('/v1/access', 30_000);
-  const [path, parameters] = useAddress();
+  const { last: access } = useFeed('/v1/access', 30_000);
+  const [path, query = ''] = location.hash.replace(/^#\/?/, '').split(/\?(.*)/s); // splits only at the first "?"
   const [isTokenFormOpen, setTokenFormOpen] = useState(false);
   const [name, title, View] = views.find(([name]) => name === path) ?? views[0];
+  const needsToken = [401, 403].includes(error?.status);
+  const isUnknown = error && !needsToken;
   useEffect(() => {
-    document.title = `${cluster?.writesRefused ? 'Writes refused' : title} · Diststore`;
+    const trouble = isUnknown ? 'State unknown' : cluster?.writesRefused && 'Writes refused';
+    document.title = `${trouble || title} · Diststore`;
   });
 
-  // During an outage, the answer to a new token can take seconds. The earlier refusal then says nothing about it.
-  const tokenError = isTokenRefused(error) ? error : null;
-  const isCheckingToken = error?.status === 401 && hasToken() && !tokenError;
-  const needsToken = error?.status === 401 && !isCheckingToken;
   const tokenLabel = access?.name ?? (hasToken() ? 'Token' : 'Use a token');
-  const isAdmin = access?.role === 'admin';
-  const canWrite = isAdmin || access?.role === 'write';
-  const failure = cluster ? 'The dashboard shows the last known state' : 'The state of the cluster is unknown';
+  const showsView = access && !needsToken && (needState.includes(View) ? cluster : state.last);
   const viewLink = ([view, text]) =>
     html`<a key=${view} href=${`#/${view}`} aria-current=${view === name ? 'page' : null}>${text}</a>`;
   return html`
@@ -50,47 +58,59 @@ function App() {
       </nav>
       <span class="seen">${stats && `seen from ${stats.node}`}</span>
       <button class="quiet" onClick=${() => setTokenFormOpen(!isTokenFormOpen)}>${tokenLabel}</button>
+      ${hasToken() && html`<button class="quiet" onClick=${() => changeToken('')}>Sign out</button>`}
     </header>
     <main id="main" tabindex="-1">
-      ${isCheckingToken && html`<p class="soft" role="status">Waiting for the cluster …</p>`}
-      ${
-        error &&
-        error.status !== 401 &&
-        html`
-        <p class="failure" role="alert">
-          ${failure}: ${error.message}. Trying again …
-        </p>`
-      }
-      ${
-        (needsToken || isTokenFormOpen) &&
-        html`<${TokenForm} access=${access} error=${tokenError} onDone=${() => setTokenFormOpen(false)} />`
-      }
-      ${
-        cluster &&
-        !needsToken &&
-        html`
-        <${View} cluster=${cluster} stats=${stats} parameters=${parameters}
-          canWrite=${canWrite} isAdmin=${isAdmin} tokenPrefix=${access?.prefix ?? ''} />`
-      }
-    </main>`;
+      ${!cluster && !error && html`<p class="soft" role="status">Waiting for the cluster …</p>`}
+      ${isUnknown && html`<${UnknownState} state=${state} />`}
+      ${(needsToken || isTokenFormOpen) && html`<${TokenForm} access=${access} error=${needsToken && error} />`}
+      ${showsView && html`<${View} cluster=${state.last} stats=${stats} parameters=${new URLSearchParams(query)} />`}
+    </main>
+    ${!needsToken && html`<${Notices} />`}`;
 }
 
-function TokenForm({ access, error, onDone }) {
+const UnknownState = ({ state }) => html`
+  <div role="alert">
+    <h1><i class="state bad"></i>The state of the cluster is ${unknownSince(state)}</h1>
+    <p class="lead">
+      ${sentence(state.error.message)} The page tries again every second.
+      ${state.last?.nodes.length > 1 && ' The last known nodes:'}
+      ${state.last?.nodes.length > 1 && state.last.nodes.map(node => html` <${NodeLink} ...${node} />`)}
+    </p>
+  </div>`;
+
+const hasUnfinishedWork = () => isAnyRunning() || [...drafts.values()].some(isChanged);
+const askBeforeLeaving = event => hasUnfinishedWork() && event.preventDefault();
+
+async function changeToken(text) {
+  const question = {
+    title: 'Leave your work?',
+    text: 'An edit is not saved, or an action still runs.',
+    action: 'Leave',
+  };
+  if (hasUnfinishedWork() && !(await ask(question))) return;
+  removeEventListener('beforeunload', askBeforeLeaving);
+  render(null, document.body); // the reload can take long
+  restartWith(text);
+}
+
+function TokenForm({ access, error }) {
   const onSubmit = event => {
     event.preventDefault();
-    setToken(event.target.elements.token.value.trim());
-    refreshFeeds();
-    onDone();
+    changeToken(event.target.elements.token.value.trim());
   };
+  const refusal = error?.status === 403 ? sentence(error.message) : hasToken() && 'This token is not valid.';
   return html`
     <section class="card token">
       <h2>Access token</h2>
       <p class="hint">${
-        access?.name
-          ? `You use the token ${access.name} with the role ${access.role}.`
+        access?.name && !error
+          ? `You use the token ${access.name}: ${rules()
+              .map(rule => `${rule.role} ${rule.prefix}`.trim())
+              .join(', ')}.`
           : 'The dashboard keeps it only in this tab, until you close it.'
       }</p>
-      ${error && html`<p class="failure" role="alert">This token is not valid.</p>`}
+      ${error && refusal && html`<p class="failure" role="alert">${refusal}</p>`}
       <form onSubmit=${onSubmit}>
         <label>Token <input name="token" type="password" autocomplete="off" autofocus /></label>
         <button class="main">Use it</button>
@@ -98,17 +118,6 @@ function TokenForm({ access, error, onDone }) {
     </section>`;
 }
 
-// Returns the view and its parameters, from the part of the address after "#/".
-function useAddress() {
-  const [hash, setHash] = useState(location.hash);
-  useEffect(() => {
-    const update = () => setHash(location.hash);
-    addEventListener('hashchange', update);
-    return () => removeEventListener('hashchange', update);
-  }, []);
-  const address = hash.replace(/^#\/?/, '');
-  const [path, query = ''] = address.split(/\?(.*)/s); // splits only at the first "?"
-  return [path, new URLSearchParams(query)];
-}
-
+addEventListener('hashchange', redraw);
+addEventListener('beforeunload', askBeforeLeaving);
 render(html`<${App} />`, document.body);

@@ -1,100 +1,67 @@
-// The live changes of a key or of all keys with a prefix.
+// The live changes of the keys that a search finds. They are polled, because a stream would occupy one of the six
+// connections that a browser opens to a node for all tabs together.
 
-import { html, useEffect, useState } from './vendor.js';
-import { getJson, send, within } from './api.js';
-import { untilVisible } from './feeds.js';
-import { Failure } from './dialogs.js';
-import { exactTime, typeAndLength } from './format.js';
+import { html, useEffect } from './vendor.js';
+import { send, within } from './api.js';
+import { useFeed } from './feeds.js';
+import { exactTime, moment, now, typeAndLength } from './format.js';
+import { link, nameInDatabase } from './names.js';
+import { listKeys, scopesOf, Unknown } from './present.js';
+import { matcherOf } from './search.js';
 
 const maxShownChanges = 30;
-const pauseMs = 1_000;
-const silenceMs = 30_000; // a node sends a heartbeat every 10 s
+const maxGapMs = 5_000; // a change has the time of its poll, so the changes of a longer pause are left out
 
-/**
- * Calls `onChange` for each change after `since`, until `signal` is aborted. Reconnects if the stream ends.
- * If changes were missed, calls `onChange` without an argument.
- * @param {string} filter `key=...` or `prefix=...`, encoded
- */
-export async function follow(filter, since, onChange, signal) {
-  while (!signal.aborted) {
-    // A browser opens only six connections to a node, for all tabs together.
-    await untilVisible();
-    const hidden = new AbortController();
-    const onHidden = () => document.hidden && hidden.abort();
-    document.addEventListener('visibilitychange', onHidden);
-    try {
-      const path = `/v1/changes?values=false&since=${since}&${filter}`;
-      const response = await send(path, { signal: AbortSignal.any([signal, hidden.signal]) });
-      await readJsonLines(response, change => {
-        since = change.id ?? since;
-        if (change.key !== undefined) onChange(change);
-      });
-    } catch (error) {
-      if (error.status === 410) {
-        // The position is too old. Continues at the current one.
-        since = (await getJson('/v1/kv?limit=1')).id;
-        onChange();
-      } else if (error.status && error.status !== 503) {
-        throw error;
-      }
-    } finally {
-      document.removeEventListener('visibilitychange', onHidden);
-    }
-    await new Promise(resolve => setTimeout(resolve, pauseMs));
+const sequenceOf = position => Number(position.split('-')[1]);
+
+async function readChanges(search, known) {
+  const scopes = scopesOf(search.prefix);
+  const { id } = await listKeys({ prefix: scopes[0], limit: '1' });
+  const at = now();
+  let found = [];
+  if (known && id !== known.id && at - known.at > maxGapMs) {
+    found = [{ id, at, gapSince: known.at }];
+  } else if (known && id !== known.id) {
+    const isFound = matcherOf(search);
+    const ofScopes = await Promise.all(scopes.map(prefix => readLines({ prefix, since: known.id })));
+    found = ofScopes
+      .flat()
+      .filter(change => change.key !== undefined && sequenceOf(change.version) <= sequenceOf(id) && isFound(change.key))
+      .sort((one, other) => sequenceOf(one.version) - sequenceOf(other.version))
+      .slice(-maxShownChanges)
+      .map(change => ({ ...change, at }));
   }
+  return { id, at, changes: [...found.reverse(), ...(known?.changes ?? [])].slice(0, maxShownChanges) };
 }
 
-// Calls `onLine` with each parsed line of a response. Throws if the node sends nothing for too long.
-async function readJsonLines(response, onLine) {
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  let unfinishedLine = '';
-  for (;;) {
-    const { done, value } = await within(silenceMs, reader.read());
-    if (done) return;
-    const lines = (unfinishedLine + value).split('\n');
-    unfinishedLine = lines.pop();
-    const parsed = lines.filter(Boolean).map(line => JSON.parse(line));
-    for (const line of parsed) onLine(line);
-  }
+async function readLines(query) {
+  const response = await send(`/v1/changes?${new URLSearchParams({ ...query, live: false, values: false })}`);
+  const lines = (await within(maxGapMs, response.text())).split('\n');
+  return lines.filter(Boolean).map(line => JSON.parse(line));
 }
 
-/** The last changes below a prefix, as they happen. */
-export function LiveChanges({ prefix, since, onChange }) {
-  const [changes, setChanges] = useState([]);
-  const [error, setError] = useState(null);
-  useEffect(() => {
-    const ended = new AbortController();
-    follow(
-      `prefix=${encodeURIComponent(prefix)}`,
-      since,
-      change => {
-        if (change) setChanges(list => [{ ...change, at: Date.now() }, ...list].slice(0, maxShownChanges));
-        onChange();
-      },
-      ended.signal,
-    ).catch(setError);
-    return () => ended.abort();
-  }, [prefix]);
+/** The last changes, as they happen. */
+export function LiveChanges({ search, onChange }) {
+  const feed = useFeed(`changes ${JSON.stringify(search)}`, 1_000, known => readChanges(search, known));
+  const changes = feed.last?.changes ?? [];
+  useEffect(onChange, [changes[0]]);
   return html`
     <section class="card" aria-label="Live changes">
       <h2>Live changes</h2>
-      <${Failure} error=${error} />
-      ${
-        changes.length === 0 &&
-        html`<p class="soft">Waiting for the next change${prefix && ` below ${prefix}`} …</p>`
-      }
-      <ol class="events live">
-        ${changes.map(
-          ({ id, key, deleted, size, contentType, at }) => html`
-          <li key=${id}>
-            <time>${exactTime(at)}</time>
-            <i class=${deleted ? 'warning' : 'good'}></i>
-            <p>
-              <a class="key" href=${`#/keys?key=${encodeURIComponent(key)}`}>${key}</a>
-              ${' '}<span>${deleted ? 'deleted' : typeAndLength({ contentType, size })}</span>
-            </p>
-          </li>`,
-        )}
-      </ol>
+      ${!feed.value && html`<${Unknown} feed=${feed} />`}
+      ${feed.value && changes.length === 0 && html`<p class="soft">Waiting for the next change …</p>`}
+      <ol class="events live">${changes.map(row)}</ol>
     </section>`;
 }
+
+const row = ({ id, key, deleted, at, gapSince, ...header }) => html`
+  <li key=${`${id} ${key}`}>
+    <time>${exactTime(at)}</time>
+    <i class=${deleted || gapSince ? 'warning' : 'good'}></i>
+    ${
+      gapSince
+        ? html`<p class="soft">Changes since ${moment(gapSince)} are left out.</p>`
+        : html`<p><a class="key" href=${link({ key })}>${nameInDatabase(key)}</a>
+            ${' '}<span>${deleted ? 'deleted' : typeAndLength(header)}</span></p>`
+    }
+  </li>`;

@@ -2,19 +2,26 @@
 
 import { html, useEffect, useState } from './vendor.js';
 import { getJson } from './api.js';
-import { exactTime } from './format.js';
+import { useEvents } from './events.js';
+import { exactTime, now } from './format.js';
+import { isAdmin } from './present.js';
 
-/** Reads the configuration only when it is opened and on request, because each read goes to the audit log. */
-export function Configuration() {
+/** Reads the configuration only at first, after a change, and on request, because each read goes to the audit log. */
+export function useConfiguration() {
+  const change = useEvents().last?.events.find(event => event.kind === 'configuration');
   const [{ value, time, error }, setState] = useState({});
   const read = () =>
     getJson('/v1/cluster/configuration').then(
-      value => setState({ value, time: Date.now() }),
+      value => setState({ value, time: now() }),
       error => setState({ error }),
     );
   useEffect(() => {
-    read();
-  }, []);
+    if (isAdmin()) read();
+  }, [change?.id]);
+  return { value, time, error, read };
+}
+
+export function Configuration({ value, time, error, read }) {
   return html`
     ${error && html`<p class="failure" role="alert">The settings and tokens are unknown: ${error.message}.</p>`}
     ${
@@ -58,8 +65,13 @@ const Tokens = ({ tokens }) => html`
         <thead><tr><th>Name</th><th>Role</th><th>Key prefix</th><th>Id</th></tr></thead>
         <tbody>
           ${tokens.map(
-            ({ name, role, prefix, id }) => html`
-            <tr key=${id}><td>${name}</td><td>${role}</td><td>${prefix ?? '–'}</td><td><code>${id}</code></td></tr>`,
+            ({ name, role, prefix, rules, id }) => html`
+            <tr key=${id}>
+              <td>${name}</td>
+              <td>${rules?.length > 1 ? rules.map(rule => html`<div>${rule.role}</div>`) : role}</td>
+              <td>${rules?.length > 1 ? rules.map(rule => html`<div>${rule.prefix}</div>`) : (prefix ?? '–')}</td>
+              <td><code>${id}</code></td>
+            </tr>`,
           )}
         </tbody>
       </table>`

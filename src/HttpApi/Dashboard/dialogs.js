@@ -1,6 +1,7 @@
 // The dialog that confirms an action, and the message that explains a failure.
 
 import { html, render } from './vendor.js';
+import { sentence } from './format.js';
 
 /**
  * Asks the user to confirm an action.
@@ -35,9 +36,10 @@ export function ask({ title, text, action, isDangerous }) {
 /** Says why something failed. */
 export const Failure = ({ error }) => (error ? html`<p class="failure" role="alert">${explain(error)}</p>` : null);
 
-function explain(error) {
-  if (error.status === 403) return `This is not allowed: ${error.message}.`;
-  if (error.type === 'not-known') return `This is not available now: ${error.message}.`;
-  if (error.type === 'outcome-unknown') return `It is not known whether this was done: ${error.message}.`;
-  return `This was not done: ${error.message}.`;
+export function explain(error) {
+  if (error.type === 'broken') return sentence(error.message);
+  if (error.status === 403) return sentence(`This is not allowed: ${error.message}`);
+  if (error.type === 'not-known') return sentence(`This is not available now: ${error.message}`);
+  if (error.type === 'outcome-unknown') return sentence(`It is not known whether this was done: ${error.message}`);
+  return sentence(`This was not done: ${error.message}`);
 }

@@ -2,13 +2,14 @@
 
 import { html, useState } from './vendor.js';
 import { useFeed } from './feeds.js';
-import { briefTime, dayName, exactTime, sentence } from './format.js';
+import { briefTime, dayName, exactTime, moment, withLocalTimes } from './format.js';
+import { Unknown } from './present.js';
 
 const Event = ({ event, formatTime }) => html`
   <li>
-    <time datetime=${event.time} title=${event.time}>${formatTime(event.time)}</time>
+    <time datetime=${event.time} title=${moment(event.time)}>${formatTime(event.time)}</time>
     <i class=${event.level}></i>
-    <p>${event.text}${event.detail && html` <span>${event.detail}</span>`}</p>
+    <p>${event.text}${event.detail && html` <span>${withLocalTimes(event.detail)}</span>`}</p>
   </li>`;
 
 const EventList = ({ events, formatTime }) => html`
@@ -18,18 +19,20 @@ const EventList = ({ events, formatTime }) => html`
 
 const isProblem = event => event.level === 'warning' || event.level === 'bad';
 
+export const useEvents = () => useFeed('/v1/events?limit=100', 3_000);
+
 /** The newest events, for the overview. */
 export function NewestEvents({ feed, limit }) {
-  if (!feed.value) return html`<p class="soft">${feed.error ? feed.error.message : 'Reading …'}</p>`;
+  if (!feed.value) return html`<${Unknown} feed=${feed} />`;
   if (feed.value.events.length === 0) return html`<p class="soft">Nothing has changed yet.</p>`;
   return html`<${EventList} events=${feed.value.events.slice(0, limit)} formatTime=${briefTime} />`;
 }
 
 /** All events that the cluster keeps, by day. */
 export function EventsPage() {
-  const { value, error } = useFeed('/v1/events?limit=1000', 3_000);
+  const feed = useFeed('/v1/events?limit=1000', 3_000);
   const [onlyProblems, setOnlyProblems] = useState(false);
-  const events = (value?.events ?? []).filter(event => !onlyProblems || isProblem(event));
+  const events = (feed.last?.events ?? []).filter(event => !onlyProblems || isProblem(event));
   const emptyText = onlyProblems ? 'No problems.' : 'Nothing has changed yet.';
   const days = Map.groupBy(events, event => dayName(event.time));
   return html`
@@ -37,8 +40,8 @@ export function EventsPage() {
     <p class="lead">What changed in the cluster, and why. The last thousand are kept.</p>
     <label class="switch"><input type="checkbox" checked=${onlyProblems}
       onChange=${event => setOnlyProblems(event.target.checked)} /> Only problems</label>
-    ${error && !value && html`<p role="alert">${sentence(error.message)}</p>`}
-    ${value && events.length === 0 && html`<section class="card"><p class="soft">${emptyText}</p></section>`}
+    ${!feed.value && html`<${Unknown} feed=${feed} />`}
+    ${feed.value && events.length === 0 && html`<section class="card"><p class="soft">${emptyText}</p></section>`}
     ${[...days].map(
       ([day, list]) => html`
       <section class="card" key=${day}>

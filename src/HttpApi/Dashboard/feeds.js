@@ -1,11 +1,13 @@
 // Data that the dashboard keeps current. Components that use the same path share one request.
 
-import { useEffect, useRef, useState } from './vendor.js';
+import { useEffect, useState } from './vendor.js';
 import { getJson } from './api.js';
+import { now } from './format.js';
 
 const feeds = new Map();
 const maxPauseSeconds = 10; // a longer time without samples is a gap in the charts
-const throttleMs = 1_000;
+const retryMs = 1_000;
+let redrawPage = () => {};
 
 export const historySeconds = 300;
 
@@ -21,61 +23,64 @@ export function processesOf(stats) {
   return new Map(stats?.processes.map(process => [keyOf(process), process]));
 }
 
+/** Draws the whole page again. Feeds, actions and drafts live outside of its components. */
+export const redraw = () => redrawPage();
+
+export function useRedraw() {
+  const [, setCount] = useState(0);
+  redrawPage = () => setCount(count => count + 1);
+}
+
 /**
- * Reads a path again and again while the tab is visible.
- * @returns {{value: any, error: Error | null}} the last answer, and why there was no newer one
+ * Reads something again and again while the tab is visible. After a failed read it has no value, so that no screen
+ * can show an old one as the present one.
+ * @param {string | null} name the path to read, unless there is a `load`; null to read nothing
+ * @param {number} everyMs
+ * @param {(last: any) => Promise<any>} [load]
+ * @returns {{value: any, error: any, last: any, knownAt: number | null}} `last` is the last value, read at `knownAt`
  */
-export function useFeed(path, everyMs) {
-  const [, refresh] = useState(0);
-  const feed = feeds.get(path) ?? { path, everyMs, value: null, error: null, users: new Set(), isRunning: false };
-  feeds.set(path, feed);
+export function useFeed(name, everyMs, load = () => getJson(name, { headers: { 'Cache-Control': 'max-age=1' } })) {
+  const feed = feeds.get(name) ?? { name, everyMs, load, value: null, users: 0, startedReads: 0, shownRead: 0 };
+  feeds.set(name, feed);
   useEffect(() => {
-    const update = () => refresh(count => count + 1);
-    feed.users.add(update);
-    run(feed);
-    return () => feed.users.delete(update);
-  }, [path]);
+    feed.users++;
+    if (name) run(feed);
+    return () => feed.users--;
+  }, [feed]);
   return feed;
 }
 
-/** Reads everything again at once, with the access token that is in use now. */
-export function refreshFeeds() {
-  for (const feed of feeds.values()) read(feed);
-}
+export const feedOf = name => feeds.get(name);
 
-/** Waits while the tab is in the background. */
-export async function untilVisible() {
-  while (document.hidden) {
-    await new Promise(resolve => document.addEventListener('visibilitychange', resolve, { once: true }));
-  }
-}
+/** Reads a feed again at once, if a screen uses it. */
+export const refreshFeed = async name => feeds.has(name) && read(feeds.get(name));
 
 async function run(feed) {
   if (feed.isRunning) return;
   feed.isRunning = true;
-  while (feed.users.size > 0) {
+  while (feed.users > 0) {
     await read(feed);
     // Reads at full seconds, so that a node with many open dashboards wakes up once for all of them.
-    await new Promise(resolve => setTimeout(resolve, feed.everyMs - (Date.now() % feed.everyMs)));
-    await untilVisible();
+    const everyMs = feed.error?.isOutage ? retryMs : feed.everyMs;
+    await new Promise(resolve => setTimeout(resolve, everyMs - (Date.now() % everyMs)));
+    while (document.hidden) {
+      await new Promise(resolve => document.addEventListener('visibilitychange', resolve, { once: true }));
+    }
   }
-  feed.isRunning = false;
+  feeds.delete(feed.name);
 }
 
 async function read(feed) {
-  try {
-    feed.value = await getJson(feed.path, { headers: { 'Cache-Control': 'max-age=1' } });
-    feed.error = null;
-    if (feed.path === '/v1/activity') addSample(feed.value);
-  } catch (error) {
-    feed.error = error;
-    if (error.status === 401 || error.status === 403) {
-      // Data that was read with an earlier access token must not stay on the screen.
-      feed.value = null;
-      if (feed.path === '/v1/activity') samples.length = 0;
-    }
-  }
-  for (const update of feed.users) update();
+  feed.startedReads++;
+  const number = feed.startedReads;
+  const result = await feed.load(feed.last).then(
+    value => ({ value, error: null, last: value, knownAt: now() }),
+    error => ({ value: null, error }),
+  );
+  if (number < feed.shownRead) return; // a later read was faster
+  Object.assign(feed, result, { shownRead: number });
+  if (feed.name === '/v1/activity' && feed.value) addSample(feed.value);
+  redraw();
 }
 
 function addSample({ processes }) {
@@ -84,7 +89,7 @@ function addSample({ processes }) {
   const worst = name => Math.max(0, ...processes.map(process => process[name] ?? 0)) || null;
   const reads = sum('readsPerSecond');
   const redis = processes.map(process => process.redis).filter(Boolean);
-  const time = Date.now() / 1000;
+  const time = now() / 1000;
   if (time - samples.at(-1)?.time > maxPauseSeconds) {
     samples.push({ time: time - 1, reads: null, readP99Ms: null, writes: null, writeP99Ms: null });
   }
@@ -98,27 +103,4 @@ function addSample({ processes }) {
     blocked: redis.length > 0 ? redis.reduce((total, { blockedClients }) => total + blockedClients, 0) : null,
   });
   while (time - samples[0].time > historySeconds) samples.shift();
-}
-
-/**
- * Returns a function that requests a call of `call`. Calls happen at most once a second, and one at a time. Each
- * request is followed by a call.
- */
-export function useThrottled(call) {
-  const timer = useRef(null);
-  const isRequested = useRef(false);
-  const latest = useRef(call);
-  latest.current = call;
-  useEffect(() => () => clearTimeout(timer.current), []);
-  const start = () => {
-    isRequested.current = true;
-    if (timer.current !== null) return;
-    timer.current = setTimeout(async () => {
-      isRequested.current = false;
-      await latest.current();
-      timer.current = null;
-      if (isRequested.current) start();
-    }, throttleMs);
-  };
-  return start;
 }

@@ -23,17 +23,16 @@ export function milliseconds(value) {
   return value >= 1000 ? `${(value / 1000).toFixed(1)} s` : `${threeDigits.format(value)} ms`;
 }
 
-const byteUnits = ['B', 'kB', 'MB', 'GB', 'TB'];
+const byteUnits = ['B', 'KiB', 'MiB', 'GiB', 'TiB']; // as in the settings
 
 export function bytes(value) {
   if (value == null) return none;
   let unit = 0;
-  while (value >= 1000 && unit < byteUnits.length - 1) {
-    value /= 1000;
+  while (value >= 1024 && unit < byteUnits.length - 1) {
+    value /= 1024;
     unit++;
   }
-  const number = unit === 0 || value >= 100 ? wholeNumber.format(value) : value.toFixed(1);
-  return `${number} ${byteUnits[unit]}`;
+  return `${(unit === 0 || value >= 100 ? wholeNumber : threeDigits).format(value)} ${byteUnits[unit]}`;
 }
 
 /** Returns the type and the length for the media type of a Redis collection, otherwise null. */
@@ -47,6 +46,14 @@ export function typeAndLength({ contentType, size }) {
   const collection = collectionOf(contentType);
   if (!collection) return `string, ${bytes(size)}`;
   return `${collection.type}, ${count(collection.length)} ${collection.length === 1 ? 'element' : 'elements'}`;
+}
+
+export const expiry = expiresAt => (expiresAt ? `, expires in ${duration(secondsUntil(expiresAt))}` : '');
+
+/** Returns the type, the size, the version and the expiry of an entry. */
+export function describeEntry({ contentType, size, version, expiresAt }) {
+  const content = collectionOf(contentType) ? typeAndLength({ contentType }) : `${contentType}, ${bytes(size)}`;
+  return `${content}, version ${version}${expiry(expiresAt)}`;
 }
 
 const minuteSeconds = 60;
@@ -69,11 +76,12 @@ export function setClock(date) {
   if (date && Math.abs(difference - serverAheadMs) > 2_000) serverAheadMs = difference;
 }
 
-/** The seconds since a time, by the clock of the node. */
-export const secondsSince = time => Math.max(0, (Date.now() + serverAheadMs - new Date(time)) / 1000);
+/** The present time by the clock of the node. All times of the page come from that clock, in the browser's zone. */
+export const now = () => Date.now() + serverAheadMs;
 
-/** The seconds until a time, by the clock of the node. */
-export const secondsUntil = time => Math.max(0, (new Date(time) - Date.now() - serverAheadMs) / 1000);
+export const secondsSince = time => Math.max(0, (now() - new Date(time)) / 1000);
+
+export const secondsUntil = time => Math.max(0, (new Date(time) - now()) / 1000);
 
 export const since = time => duration(secondsSince(time));
 
@@ -82,12 +90,18 @@ const exact = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-dig
 const weekday = new Intl.DateTimeFormat('en-GB', { weekday: 'short' });
 const day = new Intl.DateTimeFormat('en-GB', { weekday: 'long', day: 'numeric', month: 'long' });
 
-const isToday = time => new Date(time).toDateString() === new Date().toDateString();
+const isToday = time => new Date(time).toDateString() === new Date(now()).toDateString();
 
 /** Returns the time of day if the time is today, otherwise the day of the week. */
 export const briefTime = time => (isToday(time) ? clock.format(new Date(time)) : weekday.format(new Date(time)));
 
 export const exactTime = time => exact.format(new Date(time));
+
+/** Returns the time of day, and the day unless it is today. */
+export const moment = time => (isToday(time) ? exactTime(time) : `${day.format(new Date(time))}, ${exactTime(time)}`);
+
+/** Replaces the times in a text from the API, which are in UTC. */
+export const withLocalTimes = text => text.replace(/\d{4}-\d\d-\d\d[T ]\d\d:\d\d:[\d.]+Z/g, time => moment(time));
 
 export const dayName = time => (isToday(time) ? 'Today' : day.format(new Date(time)));
 
@@ -102,5 +116,5 @@ export function sentence(text) {
   const startsWithWord = /^[a-z]+(?=[ ,])/.test(text);
   const first = startsWithWord ? text[0].toUpperCase() : text[0];
   const end = /[.!?]$/.test(text) ? '' : '.';
-  return first + text.slice(1) + end;
+  return withLocalTimes(first + text.slice(1) + end);
 }

@@ -4,6 +4,7 @@ import { html } from './vendor.js';
 import { useFeed } from './feeds.js';
 import { count, rate, typeAndLength } from './format.js';
 import { databaseOf, link, nameInDatabase } from './names.js';
+import { Unknown } from './present.js';
 
 const maxColumns = 16; // with more nodes, a bar replaces the cells
 
@@ -16,9 +17,9 @@ export const KeyLink = ({ name }) => html`
 
 /** The hottest keys with one cell for each node. An empty queue has no key, and scripts name many such keys. */
 export function HotKeys({ cluster, limit, showsMissing }) {
-  const { value: hot, error } = useHotKeys();
-  if (!hot) return html`<p class="soft">${error ? error.message : 'Reading …'}</p>`;
-  const keys = hot.keys.filter(key => showsMissing || key.contentType).slice(0, limit);
+  const feed = useHotKeys();
+  if (!feed.value) return html`<${Unknown} feed=${feed} />`;
+  const keys = feed.value.keys.filter(key => showsMissing || key.contentType).slice(0, limit);
   if (keys.length === 0) return html`<p class="soft">No key was used in the last minute.</p>`;
   const { masters } = cluster;
   const masterNames = [masters?.primary, masters?.secondary].filter(Boolean);
@@ -108,6 +109,6 @@ function Ranks({ cluster }) {
 
 export const HotPage = ({ cluster }) => html`
   <h1>Hot keys</h1>
-  <p class="lead">The reads and writes of the last minute, on all nodes and gateways.</p>
+  <p class="lead">The reads and writes a second, as the average of the last minute, on all nodes and gateways.</p>
   <${Ranks} cluster=${cluster} />
   <section class="card"><${HotKeys} cluster=${cluster} limit="50" showsMissing /></section>`;

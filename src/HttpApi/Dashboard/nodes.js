@@ -10,19 +10,28 @@ const shownAtFirst = 8;
 // Cache nodes that work come last, so that many of them cannot push a problem out of sight.
 const order = ['primary', 'secondary', 'learner', 'witness', 'no answer', 'down', 'not ready', 'gateway', 'cache'];
 const problems = ['no answer', 'down', 'not ready'];
+
+// During these refusals, a former master reports the keys on its disk, because an operator may have to choose it.
+const choicesOfData = ['split-brain-detected', 'masters-missing', 'view-lost', 'store-is-older', 'clusters-differ'];
+
 const byRoleAndName = (one, other) =>
   order.indexOf(one.role) - order.indexOf(other.role) || one.name.localeCompare(other.name, 'en', { numeric: true });
 
 // A dashboard with TLS links to no dashboard without it. An access token typed there could be intercepted.
 const isSafe = url => location.protocol === 'http:' || url.startsWith('https:');
 
+export const NodeLink = ({ name, url }) =>
+  url && isSafe(url) ? html`<a href=${`${url.replace(/\/$/, '')}/ui/`}>${name}</a>` : name;
+
 export function Nodes({ cluster, stats }) {
   const [showsAll, setShowsAll] = useState(false);
   const processes = processesOf(stats);
   const roleOf = ({ name, role }) => (role === 'cache' && name === cluster.masters?.witness ? 'witness' : role);
+  const isUnserved = ({ role, applied }) =>
+    role === 'cache' && applied !== '0-0' && choicesOfData.includes(cluster.writesRefused);
   const nodes = cluster.nodes.map(node =>
     node.reachable
-      ? { ...node, role: roleOf(node), process: processes.get(node.name) }
+      ? { ...node, role: roleOf(node), isUnserved: isUnserved(node), process: processes.get(node.name) }
       : { name: node.name, role: 'no answer' },
   );
   const down = cluster.down.map(({ name }) => ({ name, role: 'down' }));
@@ -55,9 +64,9 @@ export function Nodes({ cluster, stats }) {
     </section>`;
 }
 
-const row = ({ name, role, keys, url, version, process }) => html`
+const row = ({ name, role, keys, isUnserved, url, version, process }) => html`
   <tr>
-    <td>${url && isSafe(url) ? html`<a href=${`${url.replace(/\/$/, '')}/ui/`}>${name}</a>` : name}</td>
+    <td><${NodeLink} name=${name} url=${url} /></td>
     <td>${problems.includes(role) ? html`<b class="bad">${role}</b>` : role}</td>
     <td>${bytes(process?.memoryBytes)}</td>
     <td>${percent(process?.processorCores)}</td>
@@ -69,6 +78,6 @@ const row = ({ name, role, keys, url, version, process }) => html`
     <td>${count(process?.connections)}</td>
     <td class=${isSlow(process) ? 'warning' : ''}>${milliseconds(process?.disk?.fsyncP99Ms)}</td>
     <td>${bytes(process?.disk?.freeBytes)}</td>
-    <td>${count(keys)}</td>
+    <td>${count(keys)}${isUnserved && html`<small class="group">on disk, not served</small>`}</td>
     <td>${version ?? ''}</td>
   </tr>`;

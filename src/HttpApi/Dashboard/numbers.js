@@ -2,7 +2,8 @@
 
 import { html, Plot, useEffect, useRef, useState } from './vendor.js';
 import { historySeconds, samples, useFeed } from './feeds.js';
-import { compact, duration, exactTime, milliseconds, names, rate, secondsSince } from './format.js';
+import { Unknown } from './present.js';
+import { compact, duration, exactTime, milliseconds, names, now, rate, secondsSince } from './format.js';
 
 const minRangeSeconds = 60; // the time range of a page that was just opened
 const measures = [
@@ -15,13 +16,13 @@ const measures = [
 /** Charts. If the pointer is over one of them, all show their values at that time. */
 export function Numbers({ events = [] }) {
   const [pointed, setPointed] = useState(null);
-  const { value, error } = useFeed('/v1/activity', 1_000);
-  const shown = samples[pointed] ?? samples.at(-1);
-  const now = Date.now() / 1000;
-  const sampledSeconds = now - (samples[0]?.time ?? now);
+  const feed = useFeed('/v1/activity', 1_000);
+  const shown = samples[pointed] ?? (feed.value && samples.at(-1));
+  const end = now() / 1000;
+  const sampledSeconds = end - (samples[0]?.time ?? end);
   const seconds = Math.min(historySeconds, Math.max(minRangeSeconds, sampledSeconds));
   const failovers = events.filter(event => event.kind === 'took-over' && secondsSince(event.time) < seconds).reverse();
-  const marks = failovers.map(event => now - secondsSince(event.time)); // by the browser's clock, like the samples
+  const marks = failovers.map(event => end - secondsSince(event.time));
   const when = samples[pointed] ? `At ${exactTime(shown.time * 1000)}` : `The last ${duration(seconds)}`;
   return html`
     <section class="card numbers" aria-label="Rates and latencies">
@@ -29,18 +30,18 @@ export function Numbers({ events = [] }) {
         ({ of, text, format, formatTick }) => html`
         <div class="number" key=${of}>
           <p><strong>${format(shown?.[of])}</strong> <small>${text}</small></p>
-          <${Line} of=${of} formatTick=${formatTick} range=${[now - seconds, now]} marks=${marks}
+          <${Line} of=${of} formatTick=${formatTick} range=${[end - seconds, end]} marks=${marks}
             onPoint=${setPointed} />
         </div>`,
       )}
       <p class="hint">
         <span>${when}. Latency is the 99th percentile at the slowest node or gateway.</span>
-        ${error && html`<strong>These figures are ${value ? 'old' : 'unknown'}: ${error.message}.</strong>`}
         ${
           failovers.length > 0 &&
           html`<span class="mark">Failover at ${names(failovers.map(event => exactTime(event.time)))}</span>`
         }
       </p>
+      ${feed.error && html`<${Unknown} feed=${feed} />`}
     </section>`;
 }
 

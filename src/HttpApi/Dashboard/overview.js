@@ -1,18 +1,20 @@
 // The first view: the cluster's status, rates and nodes, and below them its map, events and keys.
 
 import { html } from './vendor.js';
-import { processesOf, samples, useFeed } from './feeds.js';
-import { NewestEvents } from './events.js';
+import { processesOf, samples } from './feeds.js';
+import { NewestEvents, useEvents } from './events.js';
 import { HotKeys, KeyLink } from './hot.js';
 import { ClusterMap } from './map.js';
 import { Nodes } from './nodes.js';
 import { Numbers } from './numbers.js';
 import { Queues } from './queues.js';
-import { bytes, count, exactTime, milliseconds, percent, since } from './format.js';
-import { findingsOf, situationOf } from './situation.js';
+import { bytes, count, exactTime, milliseconds, percent, since, withLocalTimes } from './format.js';
+import { useDatabases } from './present.js';
+import { findingsOf, situationOf, withAbsent } from './situation.js';
 
-export function Overview({ cluster, stats }) {
-  const events = useFeed('/v1/events?limit=100', 3_000);
+export function Overview({ cluster: reported, stats }) {
+  const events = useEvents();
+  const cluster = withAbsent(reported, events.last?.events);
   const { level, title, why } = situationOf(cluster, stats, events.value?.events);
   return html`
     <div aria-live="polite">
@@ -53,14 +55,14 @@ function Findings({ findings }) {
   return html`
     <section class="card findings ${findings[0].critical ? 'bad' : 'warning'}" aria-label="Findings">
       <h2><code>diststore check</code> reports</h2>
-      <ul tabindex="0">${findings.map(({ text }) => html`<li>${text}</li>`)}</ul>
+      <ul tabindex="0">${findings.map(({ text }) => html`<li>${withLocalTimes(text)}</li>`)}</ul>
     </section>`;
 }
 
 const figure = (value, text) => html`<div><strong>${value}</strong><small>${text}</small></div>`;
 
 function Figures({ cluster, stats, events }) {
-  const { hitShare, blocked } = samples.at(-1) ?? {};
+  const { hitShare, blocked } = (stats && samples.at(-1)) ?? {};
   return html`
     <section class="card figures" aria-label="Data and clients">
       <${Space} cluster=${cluster} stats=${stats} />
@@ -76,7 +78,7 @@ const backupFigure = time =>
 
 // The size of the data, the quota, and the free space of the fuller master's disk.
 function Space({ cluster, stats }) {
-  const { value: data } = useFeed('/v1/databases', 3_000);
+  const { value: data } = useDatabases();
   if (!data || !cluster.masters) return null;
   const { primary, secondary, learner } = cluster.masters;
   const processes = processesOf(stats);

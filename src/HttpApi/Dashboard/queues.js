@@ -4,6 +4,7 @@ import { html, useState } from './vendor.js';
 import { useFeed } from './feeds.js';
 import { KeyLink, useHotKeys } from './hot.js';
 import { collectionOf, count, rate } from './format.js';
+import { askPrimary, isNew, Unknown } from './present.js';
 
 const queueTypes = ['list', 'zset', 'stream'];
 const shownAtFirst = 6;
@@ -13,11 +14,11 @@ const growthMs = 60_000; // the growth is the average over this time
 const history = [];
 
 export function Queues() {
-  const { value: longest, error } = useFeed('/v1/queues', 3_000);
+  const feed = useFeed(isNew() ? null : '/v1/queues', 3_000, () => askPrimary('/v1/queues'));
   const { value: hot } = useHotKeys();
   const [showsAll, setShowsAll] = useState(false);
-  remember(longest);
-  const queues = merge(longest?.queues ?? [], hot?.keys ?? []);
+  remember(feed.value);
+  const queues = merge(feed.last?.queues ?? [], hot?.keys ?? []);
   if (queues.length === 0) return null;
   const hasSortedSets = queues.some(queue => queue.type === 'zset');
   const title = hasSortedSets ? 'Queues and sorted sets' : 'Queues';
@@ -28,8 +29,8 @@ export function Queues() {
         The longest lists, sorted sets and streams, and the busy ones.
         ${hasSortedSets && ' A sorted set can hold delayed jobs, or be no queue at all, such as a leaderboard.'}
       </p>
-      ${error && html`<p class="failure">These lengths are old: ${error.message}.</p>`}
-      <table class="queues">
+      ${feed.error && html`<${Unknown} feed=${feed} />`}
+      <table class="queues" hidden=${Boolean(feed.error)}>
         <thead><tr>
           <th>Key</th><th>Type</th><th>Length</th><th>Growth/s</th><th class="type">Requests/s</th>
         </tr></thead>

@@ -5,11 +5,26 @@ import { duration, milliseconds, names, percent, secondsSince, sentence, since }
 const recentSeconds = 60; // the status mentions a takeover for this long
 const slowFsyncMs = 100;
 
+// How long a process counts as down after these events. One that has left may have been removed for good.
+const downSeconds = { left: 3_600, 'gateway-lost': 86_400 };
+
 /** True if the disk of a node is so slow that it delays writes. */
 export const isSlow = process => process?.disk?.fsyncP99Ms > slowFsyncMs;
 
 /** Returns the findings that `diststore check` prints without options, when it expects two masters. */
 export const findingsOf = cluster => cluster.findings.filter(finding => finding.expectedMasters !== 1);
+
+/** Adds to `down` what the cluster does not list there: missing masters, nodes that have left, and lost gateways. */
+export function withAbsent(cluster, events = []) {
+  const ended = events
+    .filter(({ kind, time }) => secondsSince(time) < downSeconds[kind])
+    .map(({ kind, node, time }) => ({ name: kind === 'left' ? node : `gateway ${node}`, since: time }));
+  const running = [...cluster.nodes.map(node => node.name), ...cluster.gateways.map(({ name }) => `gateway ${name}`)];
+  const absent = [...cluster.down, ...(cluster.masters?.missing ?? []), ...ended].filter(
+    ({ name }) => !running.includes(name),
+  );
+  return { ...cluster, down: [...Map.groupBy(absent, ({ name }) => name).values()].map(([first]) => first) };
+}
 
 /**
  * @param cluster the answer of `/v1/cluster`

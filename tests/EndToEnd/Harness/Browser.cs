@@ -58,6 +58,18 @@ internal sealed class Browser : IAsyncDisposable
         return page;
     }
 
+    /// <summary>
+    /// Returns a profile, whose tabs share their connections. It accepts any certificate, and its time zone is not UTC.
+    /// </summary>
+    public async Task<IBrowserContext> NewProfileAsync()
+    {
+        IBrowserContext profile = await _browser.NewContextAsync(
+            new() { IgnoreHTTPSErrors = true, TimezoneId = "Asia/Kolkata" }
+        );
+        profile.SetDefaultTimeout(TimeoutMilliseconds);
+        return profile;
+    }
+
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {

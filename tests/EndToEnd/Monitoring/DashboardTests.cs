@@ -12,7 +12,8 @@ using Microsoft.Playwright;
 namespace Diststore.EndToEnd.Tests.Monitoring;
 
 /// <summary>The dashboard at <c>/ui/</c>, in a real browser and with real nodes.</summary>
-public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixture<DashboardTests.Machine>
+[Collection(nameof(Machine))]
+public sealed class DashboardTests(DashboardTests.Machine machine)
 {
     private static readonly string[] Views = ["", "hot", "keys", "keys?new", "events", "operate"];
 
@@ -183,7 +184,7 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         using var empty = new ByteArrayContent([]);
         Assert.Equal(204, (await machine.Api.SendAsync(HttpMethod.Post, "/v1/cluster/backup/stored", empty)).Status);
 
-        var memoryAndProcessor = new Regex(@"\d [MG]B\s*[\d.]*[1-9][\d.]* %");
+        var memoryAndProcessor = new Regex(@"\d [MG]iB\s*[\d.]*[1-9][\d.]* %");
         ILocator[] parts =
         [
             page.Locator(".nodes tr").Filter(new() { HasTextRegex = memoryAndProcessor }).Nth(3),
@@ -413,7 +414,7 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         await lost.GetByText($"seen from {primary.Name}").WaitForAsync();
 
         primary.Kill();
-        await lost.GetByText("The dashboard shows the last known state").WaitForAsync();
+        await lost.GetByText("The state of the cluster is unknown since").WaitForAsync();
         await lost.CloseAsync();
         IPage page = await machine.OpenAsync("", machine.Cluster[before.Secondary!]);
         await page.GetByText(new Regex($"took over from {primary.Name}")).First.WaitForAsync();
@@ -431,6 +432,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         await primary.WaitUntilReadyAsync();
     }
 
+    /// <summary>The classes that share one <see cref="Machine"/>.</summary>
+    [CollectionDefinition(nameof(Machine))]
+    public sealed class SharedMachine : ICollectionFixture<Machine>;
+
     /// <summary>Three nodes and the browser. Empty if the browser is missing.</summary>
     public sealed class Machine : IAsyncLifetime
     {
@@ -438,6 +443,8 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         private Browser? _browser;
 
         internal ProcessCluster Cluster => _cluster!;
+
+        internal Browser Browser => _browser!;
 
         internal int RedisPort { get; } = Ports.Free(1, [IPAddress.Any])[0];
 

@@ -108,7 +108,7 @@ public sealed class TroubleTests(ITestOutputHelper output) : IAsyncLifetime
         await ExpectAsync(
             "quota",
             check: @"^WARNING: .*8\d % of Data:MaxBytes are in use",
-            page: @"8\d % of Data:MaxBytes are in use.*8\d %\s+of the quota of 21.0 MB.*free on the disk",
+            page: @"8\d % of Data:MaxBytes are in use.*8\d %\s+of the quota of 20 MiB.*free on the disk",
             "DiststoreNodeDown",
             "DiststoreQuotaNearlyUsed"
         );

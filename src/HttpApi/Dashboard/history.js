@@ -1,0 +1,129 @@
+// The history of a key: who changed it and when, the difference, and a way back to a former value.
+
+import { html, useEffect, useMemo } from './vendor.js';
+import { act, Button } from './actions.js';
+import { ApiError } from './api.js';
+import { pretty, textOf } from './content.js';
+import { drafts } from './drafts.js';
+import { isEditable, replace } from './entry.js';
+import { refreshFeed, useFeed } from './feeds.js';
+import { bytes, moment } from './format.js';
+import { nameInDatabase } from './names.js';
+import { askPrimary, isNew, mayWrite, obstacleTo, Unknown } from './present.js';
+
+/**
+ * @typedef {import('./entry.js').Entry} Entry
+ * @typedef {{version: string, contentType: string, size: number, value: string | null}} Former
+ * @typedef {{time: string, token: string | null, version: string, deleted: boolean, former: Former | null}} Change
+ */
+
+const maxComparedPairs = 1_000_000; // of lines; beyond that, the difference is true but can be longer than needed
+
+/** @param {{place: string, name: string, entry: Entry}} props */
+export function History({ place, name, entry }) {
+  const read = () => askPrimary(`/v1/history/${encodeURIComponent(name)}`);
+  const feed = useFeed(isNew() ? null : `history ${name}`, 60_000, read);
+  useEffect(() => {
+    refreshFeed(`history ${name}`);
+  }, [entry.version]);
+  if (!feed.value?.completeSince && !feed.error) return null;
+  const [history] = feed.value?.keys ?? [];
+  const { completeSince } = history ?? feed.value ?? {};
+  /** @type {Change[]} */
+  const changes = history?.records ?? [];
+
+  /** @param {Former} former */
+  const restore = former => {
+    const work = async () => {
+      await replace(name, entry, { body: dataOf(former), contentType: former.contentType }).catch(error => {
+        throw error.status === 412
+          ? new ApiError(412, error.type, 'another client has changed this key meanwhile')
+          : error;
+      });
+      return `Restored the value of version ${former.version}.`;
+    };
+    const title = `Return ${nameInDatabase(name)} to version ${former.version}?`;
+    act(place, 'Restoring', work, { title, text: 'The present expiry stays.', action: 'Restore' });
+  };
+  const obstacle = drafts.has(place) ? 'the editor is open' : obstacleTo('write');
+
+  /** @type {(change: Change, index: number) => unknown} */
+  const row = ({ time, token, version, deleted, former }, index) => {
+    // A record has only the value that it replaced. The value that it wrote is in the next record, or is the entry.
+    const successor = changes[index - 1]?.former;
+    let after = successor?.version === version ? textOfFormer(successor) : null;
+    if (version === entry.version && isEditable(entry)) {
+      after = pretty(entry.text ?? '', entry.contentType);
+    }
+    const verb = former ? 'changed' : 'created';
+    const what = token === '#expiry' ? 'expired' : `${deleted ? 'deleted' : verb}${token ? ` by ${token}` : ''}`;
+    return html`
+      <li key=${version}>
+        <p><time>${moment(time)}</time> <b>${what}</b> <span class="soft">version ${version}</span></p>
+        <${Difference} before=${textOfFormer(former)} after=${deleted ? '' : after} former=${former} />
+        ${
+          typeof former?.value === 'string' &&
+          mayWrite(name) &&
+          html`<${Button} place=${place} obstacle=${obstacle} run=${() => restore(former)}>
+            Return to ${former.version}
+          <//>`
+        }
+      </li>`;
+  };
+  return html`
+    <section class="card" aria-label="History">
+      <h2>History</h2>
+      ${feed.error && html`<${Unknown} feed=${feed} />`}
+      ${feed.value && html`<p class="hint">${history ? 'All' : 'No'} changes since ${moment(completeSince)}.</p>`}
+      <ol class="history">${changes.map(row)}</ol>
+    </section>`;
+}
+
+/** @param {Former} former */
+const dataOf = former => Uint8Array.from(atob(former.value ?? ''), character => character.charCodeAt(0));
+
+/** Returns '' for an absent key, and null if the value is no text or was not kept. @param {Former | null} former */
+function textOfFormer(former) {
+  if (!former) return '';
+  const text = former.value === null ? null : textOf(dataOf(former), former.contentType, true);
+  return text && pretty(text, former.contentType);
+}
+
+/** @param {{before: string | null, after: string | null, former: Former | null}} props */
+function Difference({ before, after, former }) {
+  // The page is redrawn every second, so each difference is computed once.
+  const lines = useMemo(() => (before === null || after === null ? null : compare(before, after)), [before, after]);
+  if (lines?.length === 0) return html`<p class="soft">The text is the same.</p>`;
+  if (lines) return html`<pre tabindex="0">${lines.map(([tag, line]) => html`<${tag}>${line}<//>`)}</pre>`;
+  const replaced =
+    former && `It replaced ${bytes(former.size)}${former.value === null ? ', which were not kept' : ''}.`;
+  return html`<p class="soft">No difference can be shown. ${replaced}</p>`;
+}
+
+/**
+ * Returns the lines that were removed ("del") or added ("ins"), by their longest common subsequence.
+ * @type {(before: string, after: string) => [string, string][]}
+ */
+function compare(before, after) {
+  const [old, fresh] = [before, after].map(text => (text === '' ? [] : text.split('\n')));
+  const isSmall = old.length * fresh.length <= maxComparedPairs;
+  const common = Array.from({ length: isSmall ? old.length + 1 : 0 }, () => new Uint16Array(fresh.length + 1));
+  for (let i = common.length - 2; i >= 0; i--) {
+    for (let j = fresh.length - 1; j >= 0; j--) {
+      common[i][j] = old[i] === fresh[j] ? common[i + 1][j + 1] + 1 : Math.max(common[i + 1][j], common[i][j + 1]);
+    }
+  }
+
+  /** @type {[string, string][]} */
+  const lines = [];
+  let i = 0;
+  let j = 0;
+  while (i < old.length || j < fresh.length) {
+    const isSame = old[i] === fresh[j];
+    const isRemoved = i < old.length && (j === fresh.length || !isSmall || common[i + 1][j] >= common[i][j + 1]);
+    if (!isSame) lines.push(isRemoved ? ['del', old[i]] : ['ins', fresh[j]]);
+    if (isSame || isRemoved) i++;
+    if (isSame || !isRemoved) j++;
+  }
+  return lines;
+}
