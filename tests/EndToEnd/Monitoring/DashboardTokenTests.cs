@@ -1,5 +1,6 @@
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
+using Microsoft.Playwright;
 
 namespace Diststore.EndToEnd.Tests.Monitoring;
 
@@ -24,7 +25,9 @@ public sealed class DashboardTokenTests(DashboardTests.Machine machine)
             proxy.Url,
             A_look_at_a_new_cluster_elects_no_masters,
             A_backup_shows_its_progress_and_counts,
+            The_history_shows_a_change_and_undoes_it,
             Nothing_of_the_former_token_stays,
+            Each_rule_is_listed_and_only_one_allows_writes,
             A_token_with_foreign_characters_is_not_valid
         );
     }
@@ -79,6 +82,19 @@ public sealed class DashboardTokenTests(DashboardTests.Machine machine)
         await ui.SeeAsync("The backup is stored");
     }
 
+    private async Task The_history_shows_a_change_and_undoes_it(Dashboard ui)
+    {
+        await _api.PutUntilDoneAsync("config/mode", "same\ngood");
+        await ui.EditAsync("config/mode", "same\nbad");
+        await ui.ClickAsync("Save");
+        await ui.Region("History").GetByText("changed by admin").WaitForAsync();
+        await ui.Region("History").Locator("del").GetByText("good").WaitForAsync();
+        await ui.Region("History").GetByRole(AriaRole.Button).ClickAsync();
+        await ui.AgreeAsync();
+        await ui.SeeAsync("Restored the value");
+        Assert.Equal("same\ngood", (await _api.ReadStrongAsync("config/mode")).Text);
+    }
+
     private async Task Nothing_of_the_former_token_stays(Dashboard ui)
     {
         await _api.PutUntilDoneAsync("secret", "for admins");
@@ -96,9 +112,20 @@ public sealed class DashboardTokenTests(DashboardTests.Machine machine)
         Assert.Equal(1, await ui.Rows.CountAsync());
         Assert.Equal(0, await ui.Region("Live changes").Or(ui.Link("New key")).CountAsync());
 
-        await ui.ClickAsync("Sign out");
-        await ui.SeeAsync("The dashboard keeps it only in this tab");
-        Assert.Equal(0, await ui.Page.EvaluateAsync<int>("sessionStorage.length"));
+        await SignOutAsync(ui);
+    }
+
+    private async Task Each_rule_is_listed_and_only_one_allows_writes(Dashboard ui)
+    {
+        await _api.PutUntilDoneAsync("ours/a", "to read");
+        await ui.GoAsync("keys?match=*a");
+        await UseAsync(ui, "writer-with-rules");
+        await ui.Link("ours/a").ClickAsync();
+        await ui.Button("Download").WaitForAsync();
+        Assert.Equal(0, await ui.Button("Edit").Or(ui.Button("Delete")).CountAsync());
+        await ui.Link("mine/a").ClickAsync();
+        await ui.Button("Edit").WaitForAsync();
+        await SignOutAsync(ui);
     }
 
     private static async Task A_token_with_foreign_characters_is_not_valid(Dashboard ui)
@@ -107,6 +134,13 @@ public sealed class DashboardTokenTests(DashboardTests.Machine machine)
         await ui.SeeAsync("This token is not valid");
         await ui.Page.ReloadAsync();
         await ui.SeeAsync("This token is not valid");
+    }
+
+    private static async Task SignOutAsync(Dashboard ui)
+    {
+        await ui.ClickAsync("Sign out");
+        await ui.SeeAsync("The dashboard keeps it only in this tab");
+        Assert.Equal(0, await ui.Page.EvaluateAsync<int>("sessionStorage.length"));
     }
 
     private static async Task UseAsync(Dashboard ui, string token)
