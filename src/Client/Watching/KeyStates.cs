@@ -27,14 +27,16 @@ internal static class KeyStates
         bool hasAllEntries = false;
         long? unpublishedSince = null; // the timestamp of the oldest change that is not published
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        IAsyncEnumerator<Change> changes = client.FollowAsync(watch, stop.Token).GetAsyncEnumerator();
+        IAsyncEnumerator<Change> changes = client.FollowAsync(watch, stop.Token).GetAsyncEnumerator(stop.Token);
         await using var _ = changes.ConfigureAwait(false);
         while (true)
         {
             Task<bool> next = changes.MoveNextAsync().AsTask();
             if (hasAllEntries && unpublishedSince is { } since)
             {
-                await ((Task)next).WaitAsync(QuietTime, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await ((Task)next)
+                    .WaitAsync(QuietTime, time, CancellationToken.None)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 bool isQuiet = !next.IsCompleted;
                 if (isQuiet || time.GetElapsedTime(since) >= MaxPublishDelay)
                 {
