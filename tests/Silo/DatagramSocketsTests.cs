@@ -3,9 +3,12 @@ using System.Collections.Immutable;
 using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Sockets;
+using System.Runtime.InteropServices;
+using System.Text;
 using Diststore.Grains;
 using Diststore.Silo.Multicast;
 using Diststore.Silo.Settings;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Silo.Tests;
@@ -98,6 +101,83 @@ public sealed class DatagramSocketsTests : IDisposable
         _sockets.Dispose();
         await receiving.WaitAsync(Deadline);
     }
+
+    // A datagram stays in the socket's buffer while the kernel asks for the receiver's hardware address, for 3 s.
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task Datagrams_for_machines_that_are_off_are_dropped_instead_of_blocking_the_sender()
+    {
+        Needs.Linux("a network namespace");
+        Skip.If(Programs.Find("ip") is null, "ip is not installed (Debian: apt-get install iproute2)");
+        IPEndPoint[] machines = [.. Enumerable.Range(1, 40).Select(static n => IPEndPoint.Parse($"10.9.9.{n}:11111"))];
+        var membership = new Membership([.. machines.Select(static machine => ($"{machine.Address}", machine))]);
+        IMeterFactory meters = _services.GetRequiredService<IMeterFactory>();
+        using var sockets = new DatagramSockets(
+            new SiloSettings
+            {
+                Node = { Address = membership.Name },
+                Silo = { Port = machines[0].Port },
+                Multicast = { Enabled = false },
+            },
+            new ClusterMembers(membership, membership, membership.Name),
+            meters
+        );
+        long dropped = 0;
+        using var listener = new MeterListener();
+        listener.InstrumentPublished = (instrument, _) =>
+        {
+            if (instrument.Name == "diststore.datagrams.failed" && instrument.Meter.Scope == meters)
+            {
+                listener.EnableMeasurementEvents(instrument);
+            }
+        };
+        listener.SetMeasurementEventCallback<long>((_, count, _, _) => dropped += count);
+        listener.Start();
+
+        InNewNetwork(membership.Name, sockets.Open);
+
+        await Task.Run(Send).WaitAsync(Deadline);
+
+        Assert.NotEqual(0, dropped);
+
+        void Send()
+        {
+            for (int sent = 0; sent < 2000 && dropped == 0; sent++)
+            {
+                sockets.Send($"{machines[1 + (sent % 39)].Address}", new byte[DatagramSockets.MaxDatagramBytes]);
+            }
+        }
+    }
+
+    // The thread enters a namespace only for this call, and the sockets keep it alive. A new thread would inherit it,
+    // so this uses neither tasks nor the class Process.
+    private static void InNewNetwork(string address, Action open)
+    {
+        const int NewNetwork = 0x40000000; // CLONE_NEWNET
+        string setUp =
+            $"ip link add near up type veth peer name far && ip link set far up && ip addr add {address}/24 dev near";
+        using SafeHandle former = File.OpenHandle("/proc/thread-self/ns/net");
+        Skip.If(Unshare(NewNetwork) != 0, "a network namespace needs root");
+        try
+        {
+            Assert.Equal(0, RunShell(Encoding.ASCII.GetBytes($"{setUp}\0")));
+            open();
+        }
+        finally
+        {
+            Assert.Equal(0, Enter(former, NewNetwork));
+        }
+    }
+
+#pragma warning disable SYSLIB1054 // LibraryImport needs unsafe code
+    [DllImport("libc", EntryPoint = "unshare"), DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
+    private static extern int Unshare(int flags);
+
+    [DllImport("libc", EntryPoint = "setns"), DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
+    private static extern int Enter(SafeHandle space, int type);
+
+    [DllImport("libc", EntryPoint = "system"), DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
+    private static extern int RunShell(byte[] command);
+#pragma warning restore SYSLIB1054
 
     /// <summary>A constant membership and its first silo.</summary>
     private sealed class Membership : IClusterMembershipService, ILocalSiloDetails

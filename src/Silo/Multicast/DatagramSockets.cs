@@ -20,7 +20,7 @@ internal sealed class DatagramSockets(SiloSettings settings, ClusterMembers memb
     public const int MaxDatagramBytes = 1200;
 
     private const int MulticastHops = 1;
-    private const int ReceiveBufferBytes = 1 << 20;
+    private const int BufferBytes = 1 << 20;
 
     private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromMilliseconds(10);
 
@@ -40,7 +40,12 @@ internal sealed class DatagramSockets(SiloSettings settings, ClusterMembers memb
 
         _ownSocket = new Socket(settings.Address.AddressFamily, SocketType.Dgram, ProtocolType.Udp)
         {
-            ReceiveBufferSize = ReceiveBufferBytes,
+            ReceiveBufferSize = BufferBytes,
+
+            // A datagram for a machine that is off stays in the buffer for seconds, while the kernel asks for the
+            // hardware address. If the buffer is full, further datagrams are dropped. Otherwise the sender would wait.
+            SendBufferSize = BufferBytes,
+            Blocking = false,
         };
 
         // The port must be the silo's port, because other nodes identify the sender of a datagram by its endpoint.
@@ -65,7 +70,7 @@ internal sealed class DatagramSockets(SiloSettings settings, ClusterMembers memb
         try
         {
             socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
-            socket.ReceiveBufferSize = ReceiveBufferBytes;
+            socket.ReceiveBufferSize = BufferBytes;
 
             // If the socket is bound to the group's address, it receives no unicast. Windows cannot bind to a multicast
             // address, so on Windows the socket is bound to all addresses.
@@ -150,6 +155,11 @@ internal sealed class DatagramSockets(SiloSettings settings, ClusterMembers memb
         {
             try
             {
+                if (!socket.Blocking)
+                {
+                    socket.Poll(Timeout.InfiniteTimeSpan, SelectMode.SelectRead);
+                }
+
                 int length = socket.ReceiveFrom(buffer, SocketFlags.None, from);
                 if (!cancellationToken.IsCancellationRequested)
                 {
