@@ -258,16 +258,21 @@ public sealed partial class RocksStore : IStore
     /// view. The new store's highest epoch is far above the backup's, so that no version is used twice. The old store
     /// stays in place until the new store is complete. The next start copies the old store's local-only entries into
     /// the new store. Root works with the permissions of the folder's owner, who also owns the new files.
-    /// <paramref name="file"/> is read twice, so it must be seekable. It must be a backup of the store's cluster, or
-    /// else of <paramref name="fromCluster"/>.
+    /// <paramref name="file"/> can be a pipe. It must be a backup of the store's cluster, or else of
+    /// <paramref name="fromCluster"/>. If <paramref name="keeps"/> is given, it chooses the entries.
     /// </summary>
     /// <exception cref="StoreOpenException">The backup or the folder cannot be used. The old store stays.</exception>
-    public static BackupInfo Restore(Stream file, RocksStoreOptions options, string? fromCluster = null)
+    public static BackupInfo Restore(
+        Stream file,
+        RocksStoreOptions options,
+        string? fromCluster = null,
+        Func<Entry, bool>? keeps = null
+    )
     {
         options.Check();
         return OwnerImpersonation.Run(options.Path, () =>
         {
-            BackupInfo restored = StoreBackup.RestoreAsOwner(file, options, fromCluster ?? options.ClusterId);
+            BackupInfo restored = StoreBackup.RestoreAsOwner(file, options, fromCluster ?? options.ClusterId, keeps);
             DataDirectory.Acquire(options.Path).Dispose(); // acquiring moves the new store into the data directory
             return restored;
         });

@@ -45,7 +45,7 @@ public sealed partial class LayerTests
         ["Silo"] = ["Cluster", "Storage", "Contracts", "Grains", "HttpApi", "RedisApi"],
         ["Gateway"] = ["Cluster", "Contracts", "HttpApi", "RedisApi"],
         ["Client"] = [],
-        ["Cli"] = ["Client", "Server", "Storage"],
+        ["Cli"] = ["Client", "Redis", "Server", "Storage"],
     };
 
     private static readonly string[] NotInCore =

@@ -212,8 +212,7 @@ internal sealed class BackupCommand : ClusterCommand
         }
         else
         {
-            NodeReserve? reserve = await NodeReserve.FindAsync(client, settings, disk, cancellationToken);
-            requireRoom = count => reserve?.RequireRoom(count);
+            requireRoom = (await NodeReserve.FindAsync(client, settings, disk, cancellationToken)).RequireRoom;
         }
 
         long bytes = await new BackupDownload(client, Terminal).RunAsync(

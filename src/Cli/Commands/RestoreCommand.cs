@@ -15,7 +15,7 @@ internal sealed class RestoreCommand : CliCommand
 {
     private readonly Argument<string?> _file = new("file")
     {
-        Description = "The backup.",
+        Description = "The backup, or - for standard input.",
         HelpName = "FILE",
         Arity = ArgumentArity.ZeroOrOne,
     };
@@ -98,6 +98,11 @@ internal sealed class RestoreCommand : CliCommand
         {
             if (file is not null)
             {
+                if (!FileNames.IsRegularOrNew(file))
+                {
+                    throw new UsageException("a preview would use up the pipe; name a file, or add --yes");
+                }
+
                 Terminal.Report("without --match, this replaces all data of the cluster");
             }
 
@@ -131,19 +136,12 @@ internal sealed class RestoreCommand : CliCommand
         using DiststoreClient http = Shared.CreateClient(parsed);
 
         await using var node = new TemporaryNode(Terminal);
-        long neededBytes = 2 * new FileInfo(file).Length; // a compaction can double the store
-        NodeReserve? reserve = await NodeReserve.FindAsync(http, settings, node.Disk, cancellationToken);
-        if (node.Disk.AvailableFreeSpace < neededBytes || reserve?.HasRoom(neededBytes) == false)
-        {
-            throw new CommandFailedException(
-                ExitCode.File,
-                $"{node.Disk} has no room for {Bytes.Text(neededBytes)}; set XDG_CACHE_HOME to a folder on another disk"
-            );
-        }
-
+        NodeReserve reserve = await NodeReserve.FindAsync(http, settings, node.Disk, cancellationToken);
         Terminal.Report($"reading {file} for {redis.Name}");
         string cluster = parsed.GetValue(_fromCluster) ?? (settings?.Cluster ?? new()).Id;
-        NodeAddresses started = await node.StartAsync(file, cluster, cancellationToken);
+        await using Stream input = await FileNames.OpenInputAsync(Terminal, file, "the backup", cancellationToken);
+        node.Restore(input, cluster, reserve.RoomBytes, cancellationToken);
+        NodeAddresses started = await node.StartAsync(cancellationToken);
         var options = new DiststoreClientOptions { Addresses = { new Uri(started.Url) }, Token = node.Token };
         using var backupHttp = new DiststoreClient(options);
         RedisAddress backup = RedisAddress.Parse($"redis://{node.Token}@{started.Redis}", "backup");
@@ -236,7 +234,7 @@ internal sealed class RestoreCommand : CliCommand
         if (file is not null)
         {
             string[] from = parsed.GetValue(_fromCluster) is { } cluster ? ["--from-cluster", cluster] : [];
-            return ["--restore", Path.GetFullPath(file), .. from];
+            return ["--restore", FileNames.InputPath(file), .. from];
         }
 
         if (source is not null)

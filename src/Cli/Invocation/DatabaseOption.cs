@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Diststore.Core.Model.Stores;
 
 namespace Diststore.Cli.Invocation;
 
@@ -6,14 +7,14 @@ namespace Diststore.Cli.Invocation;
 internal sealed class DatabaseOption : Option<string?>
 {
     /// <summary>The beginning of the stored keys of the databases 1 to 15.</summary>
-    public const string Reserved = "redis/";
+    public const string Reserved = DatabasePrefixes.Reserved;
 
     public DatabaseOption()
         : base("--db")
     {
         Description = "Use the keys of this Redis database. For 1 to 15, this puts redis/N/ before each key.";
         HelpName = "0-15";
-        AcceptOnlyFromAmong([.. Enumerable.Range(0, 16).Select(static database => $"{database}")]);
+        AcceptOnlyFromAmong([.. Enumerable.Range(0, DatabasePrefixes.Count).Select(static database => $"{database}")]);
     }
 
     /// <summary>Returns the stored form of a key or a prefix.</summary>

@@ -1,6 +1,7 @@
 using System.Security.Authentication;
 using Diststore.Client;
 using Diststore.Server.Settings;
+using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Invocation;
 
@@ -39,6 +40,7 @@ internal static class Failures
             ),
             // The server's reason is enough. The address and the number of attempts do not matter here.
             DiststoreException refused => new(ExitCode.Refused, refused.Detail ?? MessageOf(refused)),
+            StoreOpenException => new(ExitCode.Refused, exception.Message),
             // For example an invalid key or media type.
             ArgumentException or FormatException or ConfigurationException => new(ExitCode.Usage, MessageOf(exception)),
             IOException or UnauthorizedAccessException => new(ExitCode.File, exception.Message),

@@ -6,7 +6,7 @@ using Diststore.Server.Hosting;
 
 namespace Diststore.Cli.Operating;
 
-/// <summary>Runs <c>diststored</c>, the only program that reads and writes stores.</summary>
+/// <summary>Runs <c>diststored</c>, which changes the data and the voters of this machine's node.</summary>
 internal sealed class Daemon(Terminal terminal)
 {
     public const string ProgramName = "diststored";

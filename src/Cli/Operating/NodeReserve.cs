@@ -5,30 +5,34 @@ using Diststore.Client;
 namespace Diststore.Cli.Operating;
 
 /// <summary>Keeps a large file from taking the free space that this machine's node needs on the same disk.</summary>
-/// <param name="data">The file system of the node's data.</param>
 /// <param name="target">The file system of the file.</param>
 /// <param name="keptBytes">The space that must stay free.</param>
-internal sealed class NodeReserve(DriveInfo data, DriveInfo target, long keptBytes)
+internal sealed class NodeReserve(DriveInfo target, long keptBytes)
 {
+    private const int MaxComparisons = 100;
+
     // If a backup ended just above the reserve, the node's next writes would reach it.
     private const int ReservesKept = 2;
 
-    /// <summary>Asks the cluster for the reserve. Returns null if the file cannot affect a live node.</summary>
-    public static async Task<NodeReserve?> FindAsync(
+    /// <summary>The bytes that the file can still take.</summary>
+    public long RoomBytes => target.AvailableFreeSpace - keptBytes;
+
+    /// <summary>Asks the cluster for the reserve. It is zero if the file cannot affect a live node.</summary>
+    public static async Task<NodeReserve> FindAsync(
         DiststoreClient client,
         ServerSettings? settings,
         DriveInfo target,
         CancellationToken cancellationToken
     )
     {
-        if (FindSharedDisk(settings, target) is not { } data)
+        if (!IsDiskOfNode(settings, target))
         {
-            return null;
+            return new NodeReserve(target, keptBytes: 0);
         }
 
         ClusterState cluster = await client.Cluster.GetAsync(cancellationToken);
         NodeState? local = cluster.Nodes.FirstOrDefault(node => node.Name == settings!.Node.Name);
-        return local is null ? null : new NodeReserve(data, target, ReservesKept * local.ReserveBytes);
+        return new NodeReserve(target, ReservesKept * (local?.ReserveBytes ?? 0));
     }
 
     /// <summary>
@@ -36,12 +40,10 @@ internal sealed class NodeReserve(DriveInfo data, DriveInfo target, long keptByt
     /// disk, which can be that of the system, a tenth stays free.
     /// </summary>
     public static NodeReserve ForMaster(ServerSettings? settings, DriveInfo target, long dataBytes) =>
-        FindSharedDisk(settings, target) is { } data
-            ? new NodeReserve(data, target, keptBytes: (4 * dataBytes) + (1 << 30))
-            : new NodeReserve(target, target, keptBytes: target.TotalSize / 10);
+        new(target, IsDiskOfNode(settings, target) ? (4 * dataBytes) + (1 << 30) : target.TotalSize / 10);
 
-    public bool HasRoom(long bytes) =>
-        Math.Max(data.AvailableFreeSpace, target.AvailableFreeSpace) - bytes >= keptBytes;
+    // Some network file systems report no free space at all, so only a reserve can refuse a file.
+    public bool HasRoom(long bytes) => keptBytes == 0 || bytes <= RoomBytes;
 
     /// <exception cref="CommandFailedException">The backup must stop.</exception>
     public void RequireRoom(long bytes)
@@ -56,18 +58,19 @@ internal sealed class NodeReserve(DriveInfo data, DriveInfo target, long keptByt
         }
     }
 
-    private static DriveInfo? FindSharedDisk(ServerSettings? settings, DriveInfo target)
+    private static bool IsDiskOfNode(ServerSettings? settings, DriveInfo target)
     {
         if (settings is null or { IsGateway: true })
         {
-            return null;
+            return false;
         }
 
         // A data folder that this process cannot see may be on the same disk.
         string? path = settings.Data.Path;
         DriveInfo data = Directory.Exists(path) ? new DriveInfo(Path.GetFullPath(path)) : target;
 
-        // .NET cannot identify a file system. Another one of the same size passes here, but not in HasRoom.
-        return data.TotalSize == target.TotalSize ? data : null;
+        // Only two folders of one disk have exactly the same free space, unless a write comes between the readings.
+        // Device numbers would not tell: subvolumes and a container's layers have their own.
+        return Enumerable.Range(0, MaxComparisons).Any(_ => data.AvailableFreeSpace == target.AvailableFreeSpace);
     }
 }

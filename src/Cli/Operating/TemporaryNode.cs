@@ -3,7 +3,10 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
+using Diststore.Core.Model.Entries;
 using Diststore.Server.Hosting;
+using Diststore.Server.Settings.Sections;
+using Diststore.Storage;
 using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Operating;
@@ -15,6 +18,7 @@ namespace Diststore.Cli.Operating;
 internal sealed class TemporaryNode : IAsyncDisposable
 {
     private const int SecretLength = 64;
+    private const int RowOverheadBytes = 24;
 
     private readonly ExternalProgram _daemon;
     private readonly string _folder;
@@ -46,21 +50,58 @@ internal sealed class TemporaryNode : IAsyncDisposable
     /// <summary>The node's access token.</summary>
     public string Token { get; } = RandomNumberGenerator.GetHexString(SecretLength);
 
-    /// <summary>Restores a backup of the named cluster, and starts the node.</summary>
-    /// <exception cref="CommandFailedException">The backup is damaged, or of another cluster.</exception>
-    public async Task<NodeAddresses> StartAsync(string backup, string cluster, CancellationToken cancellationToken)
+    /// <summary>Builds the node's store from a backup of the named cluster.</summary>
+    /// <exception cref="CommandFailedException">The room is too small.</exception>
+    /// <exception cref="StoreOpenException">The backup is damaged, or of another cluster.</exception>
+    public void Restore(Stream backup, string cluster, long roomBytes, CancellationToken cancellationToken)
+    {
+        var options = new RocksStoreOptions
+        {
+            Path = Path.Combine(_folder, "data"),
+            ClusterId = new NodeClusterOptions().Id,
+            TimeProvider = TimeProvider.System,
+        };
+        DateTimeOffset now = TimeProvider.System.GetUtcNow();
+        long neededBytes = 0;
+        RocksStore.Restore(new BufferedStream(backup), options, cluster, Keeps);
+        if (neededBytes > roomBytes)
+        {
+            throw new CommandFailedException(
+                ExitCode.File,
+                $"{Disk} has no room for {Bytes.Text(neededBytes)}; set XDG_CACHE_HOME to a folder on another disk"
+            );
+        }
+
+        // The node must have nothing to clean up. Deleting expired keys would take more room, and the task of an
+        // unacked pop would bring back a key after the preview.
+        bool Keeps(Entry entry)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            bool isData = !SystemKeys.IsSystem(entry.Key) || SystemKeys.IsPage(entry.Key);
+            if (!isData || entry.Value is null || entry.HasExpired(now))
+            {
+                return false;
+            }
+
+            // A key has up to three rows, and a compaction can double them. Beyond the room, this only counts.
+            neededBytes += 2L * (entry.Value.Length + (3 * (entry.Key.Length + RowOverheadBytes)));
+            return neededBytes <= roomBytes;
+        }
+    }
+
+    /// <summary>Starts the node.</summary>
+    public async Task<NodeAddresses> StartAsync(CancellationToken cancellationToken)
     {
         string[] arguments =
         [
             "--exit-with-input",
             "--data=data",
             "--name=backup",
-            $"--Diststore:Cluster:Id={cluster}",
+            "--http-port=0",
             "--Diststore:Data:CacheBytes=32MiB",
             "--Diststore:LocalCache:MaxBytes=1MiB",
         ];
-        await _daemon.RunAsync([.. arguments, "--restore", Path.GetFullPath(backup)], cancellationToken);
-        _running = _daemon.RunAsync([.. arguments, "--http-port=0"], _kill.Token);
+        _running = _daemon.RunAsync(arguments, _kill.Token);
         await Task.WhenAny(_readyLine.Task, _running).WaitAsync(cancellationToken);
         if (!_readyLine.Task.IsCompleted)
         {

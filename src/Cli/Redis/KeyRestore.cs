@@ -2,6 +2,7 @@ using System.Text;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
+using Diststore.Redis.Commands;
 using StackExchange.Redis;
 
 namespace Diststore.Cli.Redis;
@@ -27,6 +28,7 @@ internal sealed class KeyRestore(
     private const int MinKeyBytes = 128 << 10;
 
     private long _matchCount;
+    private long _deletedCount; // interlocked
 
     /// <summary>Reports what a restore would change, and returns the number of these keys.</summary>
     public async Task<long> PreviewAsync(string pattern)
@@ -70,41 +72,25 @@ internal sealed class KeyRestore(
     {
         // This comes before any write, because these keys may have used up the quota.
         await DeleteTemporaryKeysAsync();
-        KeyName probe = NewTemporaryKey(database: 0);
-        await cluster.Redis.RepeatAsync(() => cluster.Redis.CallAsync(0, "SET", probe.Bytes, "", "EX", 60));
-        if (await cluster.Http.DeleteAsync(probe.ToStored(), options: null, cancellationToken) is { IsApplied: false })
+        try
         {
-            throw new UsageException("--to and --url name different clusters");
+            return await CopyAllAsync(pattern);
         }
-
-        long deleted = 0;
-        await VisitSurplusAsync(pattern, async key =>
+        catch (Exception exception) when (replaces && IsOverQuota(exception))
         {
-            await UnlinkAsync(key);
-            Interlocked.Increment(ref deleted);
-        });
-        long restored = 0;
-        backup.Redis.Pattern = pattern;
-        using var walk = new KeyWalk(backup.Redis, terminal, "restoring")
-        {
-            MinKeyBytes = MinKeyBytes,
-            TotalKeys = _matchCount,
-        };
-        await walk.VisitAsync(async key =>
-        {
-            walk.Advance(keys: 0, key.Type == "string" ? key.SizeBytes : 0);
-            bool isWanted = replaces || !await cluster.Redis.HasAsync(key.Name);
-            if (isWanted && await (key.Type == "string" ? CopyStringAsync(key) : CopyCollectionAsync(key, walk)))
-            {
-                Interlocked.Increment(ref restored);
-            }
-        });
-        return new RestoreOutput(restored, deleted);
+            await DeleteTemporaryKeysAsync();
+            await VisitAsync(cluster.Redis, pattern, "making room", DeleteIfGrownAsync);
+            return await CopyAllAsync(pattern);
+        }
     }
 
     /// <summary>Deletes the incomplete collections, also those of a killed restore.</summary>
     public Task DeleteTemporaryKeysAsync() =>
-        VisitAsync(cluster.Redis, TemporaryPrefix + new string('?', 32), "cleaning", UnlinkAsync);
+        VisitAsync(cluster.Redis, TemporaryPrefix + new string('?', 32), "cleaning", cluster.Redis.UnlinkAsync);
+
+    private static bool IsOverQuota(Exception exception) =>
+        exception is DiststoreException { Problem: DiststoreProblem.OverQuota }
+        || (exception is ErrorReplyException error && error.Is("OOM"));
 
     // Each attempt has a key of its own, because commands of a broken connection can still arrive.
     private static KeyName NewTemporaryKey(int database) =>
@@ -123,9 +109,60 @@ internal sealed class KeyRestore(
         return (long)await server.CallAsync(key.Name.Database, command, key.Name.Bytes);
     }
 
+    private async Task<RestoreOutput> CopyAllAsync(string pattern)
+    {
+        KeyName probe = NewTemporaryKey(database: 0);
+        await cluster.Redis.RepeatAsync(() => cluster.Redis.CallAsync(0, "SET", probe.Bytes, "", "EX", 60));
+        if (
+            await cluster.Http.DeleteAsync(Databases.ToStored(0, probe.Bytes)!, options: null, cancellationToken) is
+            { IsApplied: false }
+        )
+        {
+            throw new UsageException("--to and --url name different clusters");
+        }
+
+        await VisitSurplusAsync(pattern, DeleteSurplusAsync);
+        long restored = 0;
+        backup.Redis.Pattern = pattern;
+        using var walk = new KeyWalk(backup.Redis, terminal, "restoring")
+        {
+            MinKeyBytes = MinKeyBytes,
+            TotalKeys = _matchCount,
+        };
+        await walk.VisitAsync(async key =>
+        {
+            walk.Advance(keys: 0, key.Type == "string" ? key.SizeBytes : 0);
+            bool isWanted = replaces || !await cluster.Redis.HasAsync(key.Name);
+            if (isWanted && await (key.Type == "string" ? CopyStringAsync(key) : CopyCollectionAsync(key, walk)))
+            {
+                Interlocked.Increment(ref restored);
+            }
+        });
+        return new RestoreOutput(restored, _deletedCount);
+    }
+
+    private async Task DeleteSurplusAsync(KeyName key)
+    {
+        await cluster.Redis.UnlinkAsync(key);
+        Interlocked.Increment(ref _deletedCount);
+    }
+
+    // The other keys stay, because the quota may be too small to bring them back.
+    private async Task DeleteIfGrownAsync(KeyName key)
+    {
+        if (await backup.Redis.HeadWithSizeAsync(key) is not { } former)
+        {
+            await DeleteSurplusAsync(key);
+        }
+        else if ((await cluster.Redis.HeadWithSizeAsync(key))?.SizeBytes > former.SizeBytes)
+        {
+            await cluster.Redis.UnlinkAsync(key);
+        }
+    }
+
     private async Task<bool> CopyStringAsync(KeyHeader key)
     {
-        string name = key.Name.ToStored();
+        string name = Databases.ToStored(key.Name.Database, key.Name.Bytes)!; // a node has stored this key
         if (await backup.Http.GetAsync(name, ReadOptions.Strong, cancellationToken) is not { } entry)
         {
             return false; // it has just expired
@@ -169,8 +206,7 @@ internal sealed class KeyRestore(
 
     private async Task<bool> CopyCollectionAsync(KeyHeader key, KeyWalk walk)
     {
-        long length = await LengthAsync(backup.Redis, key);
-        KeyHeader temporary = key with { Name = NewTemporaryKey(key.Name.Database), ExpiresAt = null };
+        KeyHeader temporary = key with { Name = NewTemporaryKey(key.Name.Database) };
         var writer = new ValueWriter(cluster.Redis, temporary);
         await foreach (ValuePart part in new ValueReader(backup.Redis, key, hasStreamCounters: true).ReadAsync())
         {
@@ -180,56 +216,34 @@ internal sealed class KeyRestore(
 
         await writer.CompleteAsync();
 
-        // The key can expire or get a popped element back in the backup, and a program can delete the temporary key.
-        if (await LengthAsync(backup.Redis, key) != length || await LengthAsync(cluster.Redis, temporary) != length)
+        // The key can expire on either side, and a program can delete the temporary key.
+        long length = await LengthAsync(cluster.Redis, temporary);
+        bool mayHaveExpired = length == 0 && key.ExpiresAt is not null;
+        if (!mayHaveExpired && length != await LengthAsync(backup.Redis, key))
         {
-            await UnlinkAsync(temporary.Name);
+            await writer.DiscardAsync();
             throw new CommandFailedException(ExitCode.Unavailable, $"{key.Name} has changed during each copy");
         }
 
-        (int database, byte[] name) = temporary.Name;
-        if (key.ExpiresAt is { } time)
-        {
-            await cluster.Redis.CallAsync(database, "PEXPIREAT", name, time);
-        }
-
-        try
-        {
-            RedisResult reply = await cluster.Redis.CallAsync(
-                database,
-                replaces ? "RENAME" : "RENAMENX",
-                name,
-                key.Name.Bytes
-            );
-            return replaces || (bool)reply;
-        }
-        catch (ErrorReplyException error) when (error.IsKeyGone && key.ExpiresAt is not null)
-        {
-            return false; // it has just expired
-        }
+        return await writer.RenameAsync(key.Name, replaces) == true;
     }
 
     // Visits the keys that --replace deletes.
-    private async Task VisitSurplusAsync(string pattern, Func<KeyName, Task> visit)
-    {
-        if (replaces)
-        {
-            await VisitAsync(cluster.Redis, pattern, "looking for newer keys", async key =>
-            {
-                if (!await backup.Redis.HasAsync(key))
-                {
-                    await visit(key);
-                }
-            });
-        }
-    }
+    private Task VisitSurplusAsync(string pattern, Func<KeyName, Task> visit) =>
+        replaces
+            ? VisitAsync(cluster.Redis, pattern, "looking for newer keys", visit, except: backup.Redis)
+            : Task.CompletedTask;
 
-    private async Task VisitAsync(RedisClient server, string pattern, string activity, Func<KeyName, Task> visit)
+    private async Task VisitAsync(
+        RedisClient server,
+        string pattern,
+        string activity,
+        Func<KeyName, Task> visit,
+        RedisClient? except = null
+    )
     {
         server.Pattern = pattern;
         using var walk = new KeyWalk(server, terminal, activity);
-        await walk.VisitNamesAsync(visit);
+        await walk.VisitNamesAsync(visit, except);
     }
-
-    private Task UnlinkAsync(KeyName key) => cluster.Redis.CallAsync(key.Database, "UNLINK", key.Bytes);
 }

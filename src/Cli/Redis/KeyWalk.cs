@@ -37,9 +37,19 @@ internal sealed class KeyWalk(RedisClient server, Terminal terminal, string acti
     /// <summary>The number of keys that match, if the caller knows it.</summary>
     public long? TotalKeys { get; init; }
 
-    /// <summary>Visits the name of each key.</summary>
-    public Task VisitNamesAsync(Func<KeyName, Task> visit) =>
-        VisitPagesAsync(page => Task.WhenAll(page.Select(key => CountAsync(() => visit(key)))));
+    /// <summary>Visits the name of each key, but not those that the server <paramref name="except"/> has too.</summary>
+    public Task VisitNamesAsync(Func<KeyName, Task> visit, RedisClient? except = null)
+    {
+        return VisitPagesAsync(page => Task.WhenAll(page.Select(key => CountAsync(() => VisitOneAsync(key)))));
+
+        async Task VisitOneAsync(KeyName key)
+        {
+            if (except is null || !await except.HasAsync(key))
+            {
+                await visit(key);
+            }
+        }
+    }
 
     /// <summary>Visits each key that still exists, and passes the others to <paramref name="onMissing"/>.</summary>
     public Task VisitAsync(Func<KeyHeader, Task> visit, Func<KeyName, Task>? onMissing = null) =>

@@ -263,6 +263,12 @@ internal sealed class RedisClient : IAsyncDisposable
     public async Task<bool> HasAsync(KeyName key) =>
         await CheckNameAsync(key) is null && await TypeAsync(key) != KeyHeader.NoType;
 
+    /// <summary>Deletes a key.</summary>
+    public Task UnlinkAsync(KeyName key) => CallAsync(key.Database, "UNLINK", key.Bytes);
+
+    /// <summary>Puts a temporary name into the <see cref="Pattern"/>, which may limit the user too.</summary>
+    public string IntoPattern(string name) => Pattern.Contains('*') ? Pattern.Replace("*", name) : Pattern + name;
+
     /// <summary>Returns whether a key is a stream with consumer groups.</summary>
     public async Task<bool> HasGroupsAsync(KeyName key)
     {
@@ -427,25 +433,26 @@ internal sealed class RedisClient : IAsyncDisposable
         }
 
         // Redis reads its files after a start. A new cluster elects its masters at the first command.
-        await CallAsync(0, "EXISTS", "key");
+        await CallAsync(0, "DBSIZE");
         History = await ReadHistoryAsync();
         int usedCount = History.UsedDatabases.DefaultIfEmpty().Max() + 1;
         DatabaseCount = (int?)await SettingAsync("databases") ?? Math.Max(DefaultDatabaseCount, usedCount);
-        HasExactExpiry = await KnowsAsync("PEXPIRETIME", "key");
-        HasFieldExpiry = await KnowsAsync("HPTTL", "key", "FIELDS", 1, "field");
+        HasExactExpiry = await KnowsAsync("PEXPIRETIME");
+        HasFieldExpiry = await KnowsAsync("HPTTL");
     }
 
     // The version does not tell, because Valkey and Diststore report one of Redis for the sake of clients.
-    private async Task<bool> KnowsAsync(string command, params object[] arguments)
+    // The command gets no arguments, because the user may have no access to any key that this code could name.
+    private async Task<bool> KnowsAsync(string command)
     {
         try
         {
-            await CallAsync(0, command, arguments);
+            await CallAsync(0, command);
             return true;
         }
-        catch (ErrorReplyException error) when (error.Is("ERR") || error.Is("WRONGTYPE"))
+        catch (ErrorReplyException error) when (error.Is("ERR"))
         {
-            return error.Is("WRONGTYPE");
+            return error.Is("ERR wrong number");
         }
     }
 

@@ -81,7 +81,7 @@ internal sealed class RedisImport(
             return true;
         }
 
-        string probe = $"diststore-import-{Guid.NewGuid():N}";
+        string probe = source.IntoPattern($"diststore-import-{Guid.NewGuid():N}");
         await target.CallAsync(0, "SET", probe, "", "PX", ProbeLifetimeMilliseconds);
         bool isShared = (bool)await source.RepeatAsync(() => source.CallAsync(0, "EXISTS", probe));
         await target.CallAsync(0, "DEL", probe);
@@ -216,13 +216,7 @@ internal sealed class RedisImport(
     private async Task VisitOthersAsync(string activity, Func<KeyName, Task> visit)
     {
         using var walk = new KeyWalk(target, terminal, activity);
-        await walk.VisitNamesAsync(async key =>
-        {
-            if (!await source.HasAsync(key))
-            {
-                await visit(key);
-            }
-        });
+        await walk.VisitNamesAsync(visit, except: source);
     }
 
     // Passes on the parts of a value. Stops and returns the reason if the target cannot take the key.

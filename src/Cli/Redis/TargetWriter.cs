@@ -28,7 +28,7 @@ internal sealed class TargetWriter(RedisClient source, RedisClient target, CopyL
         bool replaces = await target.HasAsync(key.Name);
         if (!replaces)
         {
-            return await WriteAsync(key, read, onWhole: static () => Task.CompletedTask);
+            return await WriteAsync(key, read, onWhole: static _ => Task.CompletedTask);
         }
 
         if (await FindReasonToKeepAsync(key.Name) is { } reason)
@@ -45,7 +45,7 @@ internal sealed class TargetWriter(RedisClient source, RedisClient target, CopyL
         if (await target.HasAsync(key) && await FindReasonToKeepAsync(key) is null)
         {
             await sourceCheck.ConfirmAsync();
-            await UnlinkAsync(key);
+            await target.UnlinkAsync(key);
         }
     }
 
@@ -105,30 +105,23 @@ internal sealed class TargetWriter(RedisClient source, RedisClient target, CopyL
     // The pieces go to a temporary key. Each attempt uses the same name, and so removes what an earlier one has left.
     private async Task<string?> ReplaceCollectionAsync(KeyHeader key, ValueSource read)
     {
-        KeyName temporary = key.Name with { Bytes = Encoding.ASCII.GetBytes($"diststore-import-{key.Name.Hash:x32}") };
-        await UnlinkAsync(temporary);
-        return await WriteAsync(key with { Name = temporary }, read, onWhole: RenameAsync);
-
-        async Task RenameAsync()
+        string name = target.IntoPattern($"diststore-import-{key.Name.Hash:x32}");
+        KeyName temporary = key.Name with { Bytes = Encoding.UTF8.GetBytes(name) };
+        await target.UnlinkAsync(temporary);
+        return await WriteAsync(key with { Name = temporary }, read, async writer =>
         {
             await sourceCheck.ConfirmAsync();
-            try
+
+            // The new value can have expired, or was gone before its first piece. The target can also have evicted it.
+            if (await writer.RenameAsync(key.Name, replaces: true) is null && !await source.HasAsync(key.Name))
             {
-                await target.CallAsync(temporary.Database, "RENAME", temporary.Bytes, key.Name.Bytes);
+                await DeleteAsync(key.Name);
             }
-            catch (ErrorReplyException error) when (error.IsKeyGone)
-            {
-                // The new value has expired, or was gone before its first piece. The target can also have evicted it.
-                if (!await source.HasAsync(key.Name))
-                {
-                    await DeleteAsync(key.Name);
-                }
-            }
-        }
+        });
     }
 
     // Writes a key that the target lacks. If the value stays incomplete, deletes its parts.
-    private async Task<string?> WriteAsync(KeyHeader key, ValueSource read, Func<Task> onWhole)
+    private async Task<string?> WriteAsync(KeyHeader key, ValueSource read, Func<ValueWriter, Task> onWhole)
     {
         var writer = new ValueWriter(target, key);
         try
@@ -140,7 +133,7 @@ internal sealed class TargetWriter(RedisClient source, RedisClient target, CopyL
             }
 
             await writer.CompleteAsync();
-            await onWhole();
+            await onWhole(writer);
             return null;
         }
         catch (CommandFailedException) when (key.Type != "string")
@@ -150,6 +143,4 @@ internal sealed class TargetWriter(RedisClient source, RedisClient target, CopyL
             throw;
         }
     }
-
-    private async Task UnlinkAsync(KeyName key) => await target.CallAsync(key.Database, "UNLINK", key.Bytes);
 }

@@ -78,6 +78,22 @@ internal sealed class ValueWriter(RedisClient target, KeyHeader key)
         return WaitAsync();
     }
 
+    /// <summary>Gives the complete value another key, in one step. Returns null if the value is gone.</summary>
+    /// <param name="name">The new key.</param>
+    /// <param name="replaces">If false, an existing key stays, and the result is false.</param>
+    public async Task<bool?> RenameAsync(KeyName name, bool replaces)
+    {
+        try
+        {
+            string command = replaces ? "RENAME" : "RENAMENX";
+            return (string?)await target.CallAsync(name.Database, command, key.Name.Bytes, name.Bytes) != "0";
+        }
+        catch (ErrorReplyException error) when (error.IsKeyGone)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Deletes the key with the parts that were written.</summary>
     public Task DiscardAsync()
     {

@@ -58,7 +58,12 @@ internal sealed class StoreBackup(
     /// quarantine. The next <see cref="DataDirectory.Acquire"/> moves the new store into the data directory. The caller
     /// must already act as the owner of the data directory, see <see cref="OwnerImpersonation"/>.
     /// </summary>
-    public static BackupInfo RestoreAsOwner(Stream file, RocksStoreOptions options, string fromCluster)
+    public static BackupInfo RestoreAsOwner(
+        Stream file,
+        RocksStoreOptions options,
+        string fromCluster,
+        Func<Entry, bool>? keeps
+    )
     {
         using DataDirectory directory = DataDirectory.AcquireStopped(options.Path);
         var folders = new QuarantineFolders(options.Path);
@@ -67,21 +72,19 @@ internal sealed class StoreBackup(
         {
             // The present store will be quarantined, and the number of quarantined stores is limited.
             folders.EnsureRoom();
-            long start = file.Position;
-            string clusterId = BackupFile.Check(file).ClusterId;
-            if (clusterId != fromCluster)
+            using var reader = new BackupFile.Reader(file);
+            BackupHeader header = reader.ReadHeader();
+            if (header.ClusterId != fromCluster)
             {
                 throw new StoreOpenException(
                     StoreOpenProblem.OtherCluster,
-                    $"the backup is of the cluster '{clusterId}', not of '{fromCluster}'. "
-                        + $"To restore it anyway, add --from-cluster {clusterId}"
+                    $"the backup is of the cluster '{header.ClusterId}', not of '{fromCluster}'. "
+                        + $"To restore it anyway, add --from-cluster {header.ClusterId}"
                 );
             }
 
-            file.Position = start;
-
             // The folder RepairedPath serves both repairs and restores.
-            BackupInfo restored = BuildStore(file, options with { Path = folders.RepairedPath });
+            BackupInfo restored = BuildStore(reader, header, options with { Path = folders.RepairedPath }, keeps);
             folders.MarkRepairedReady();
             if (directory.Files().Count > 0)
             {
@@ -116,20 +119,27 @@ internal sealed class StoreBackup(
         }
     }
 
-    private static BackupInfo BuildStore(Stream file, RocksStoreOptions options)
+    private static BackupInfo BuildStore(
+        BackupFile.Reader reader,
+        BackupHeader header,
+        RocksStoreOptions options,
+        Func<Entry, bool>? keeps
+    )
     {
         using DataDirectory directory = DataDirectory.Acquire(options.Path);
         directory.Clear(); // the remains of an earlier attempt
-        using var reader = new BackupFile.Reader(file);
-        (string clusterId, StoreState state, DateTimeOffset madeAt) = reader.ReadHeader();
         using var builder = new StoreBuilder(options, directory);
         while (reader.ReadEntry() is { } dated)
         {
-            builder.Put(dated.Entry, dated.OrderedAt, ExistingRow.None);
+            if (keeps is null || keeps(dated.Entry))
+            {
+                builder.Put(dated.Entry, dated.OrderedAt, ExistingRow.None);
+            }
         }
 
-        // The new store takes the digest from the backup's header, instead of computing a digest from the written
+        // A complete store takes the digest from the backup's header, instead of computing a digest from the written
         // entries. So if the backup lacked entries, the next scrub notices that they are missing.
+        StoreState state = keeps is null ? header.State : header.State with { Digest = builder.CountsSoFar.Digest };
         StoreState restored = state.Restored(
             timeline: Guid.NewGuid(),
             options.TimeProvider.GetUtcNow(),
@@ -137,7 +147,7 @@ internal sealed class StoreBackup(
             cluster: Guid.NewGuid()
         );
         state = builder.Finish(id: Guid.NewGuid(), restored);
-        return new BackupInfo(clusterId, state.Applied, state.Entries, file.Position, madeAt);
+        return new BackupInfo(header.ClusterId, state.Applied, state.Entries, reader.Bytes, header.MadeAt);
     }
 
     private StoreState WriteHeaderAndSeekFirstRow(

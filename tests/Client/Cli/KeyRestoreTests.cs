@@ -171,6 +171,41 @@ public sealed class KeyRestoreTests : IAsyncLifetime
         Assert.Equal([":2"], await SendAsync(port, "EXISTS a diststore-restore-notes"));
     }
 
+    [Theory]
+    [InlineData("RPUSH jobs:new", 1)]
+    [InlineData("RPUSH jobs:queue", 0)]
+    [InlineData("APPEND jobs:text", 0)]
+    public async Task A_replacement_undoes_junk_that_has_filled_the_quota(string addJunk, int deleted)
+    {
+        (int port, Connections full) = await StartAsync(quotaBytes: 300_000);
+        string value = new('v', 5000);
+        await SendAsync(_backup.Port, $"RPUSH jobs:queue {value}", $"MSET jobs:text {value} jobs:lost {value}");
+        await _backup.By.Http.PutAsync("jobs:typed", value);
+        await SendAsync(port, $"RPUSH jobs:queue {value}", $"MSET jobs:text {value} other 1");
+        await FillQuotaAsync(port, addJunk);
+        var restore = new KeyRestore(_backup.By, full, replaces: true, _terminal, default);
+
+        Assert.Equal(new RestoreOutput(4, deleted), await restore.RunAsync("jobs:*"));
+        Assert.Equal(
+            [$"[{value}]", $"[{value} {value} {value} 1]", ":5"],
+            await SendAsync(port, "LRANGE jobs:queue 0 -1", "MGET jobs:text jobs:lost jobs:typed other", "DBSIZE")
+        );
+    }
+
+    [Fact]
+    public async Task A_replacement_that_meets_the_quota_spares_the_keys_that_have_not_grown()
+    {
+        (int port, Connections full) = await StartAsync(quotaBytes: 100_000);
+        await SendAsync(_backup.Port, "RPUSH jobs:queue a", "SET jobs:text former");
+        await SendAsync(port, "RPUSH jobs:queue a", "SET jobs:text short");
+        await FillQuotaAsync(port, "APPEND other");
+        var restore = new KeyRestore(_backup.By, full, replaces: true, _terminal, default);
+
+        Assert.True((await Assert.ThrowsAsync<ErrorReplyException>(() => restore.RunAsync("jobs:*"))).Is("OOM"));
+
+        Assert.Equal([":2"], await SendAsync(port, "EXISTS jobs:queue jobs:text"));
+    }
+
     [Fact]
     public async Task The_two_ports_must_be_of_one_cluster()
     {
@@ -199,14 +234,24 @@ public sealed class KeyRestoreTests : IAsyncLifetime
     [InlineData("a\0")]
     [InlineData("redis/1/a")]
     [InlineData("%/a")]
-    public async Task A_key_has_the_stored_name_that_a_node_gives_it(string latin1)
+    public async Task A_key_of_any_name_returns(string latin1)
     {
         byte[] name = Encoding.Latin1.GetBytes(latin1);
-        foreach (int database in (int[])[0, 12])
-        {
-            await _backup.By.Redis.CallAsync(database, "SET", name, "1");
+        await _backup.By.Redis.CallAsync(0, "SET", name, "1");
+        await _backup.By.Redis.CallAsync(12, "SET", name, "1");
 
-            Assert.NotNull(await _backup.By.Http.GetAsync(new KeyName(database, name).ToStored()));
+        Assert.Equal(new RestoreOutput(2, 0), await Restore().RunAsync("*"));
+    }
+
+    private static async Task FillQuotaAsync(int port, string addJunk)
+    {
+        foreach (int bytes in (int[])[20_000, 1000, 40])
+        {
+            await Eventually.TrueAsync("the quota is reached", async () =>
+            {
+                string[] replies = await SendAsync(port, $"{addJunk} {new string('x', bytes)}");
+                return replies[0].StartsWith("-OOM", StringComparison.Ordinal);
+            });
         }
     }
 

@@ -469,6 +469,39 @@ public sealed partial class RedisImportTests
         );
     }
 
+    [SkippableTheory]
+    [InlineData("app:*")]
+    [InlineData("*:list")]
+    public async Task A_user_who_has_only_the_matching_keys_can_import_in_both_directions(string pattern)
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        await SendAsync(
+            redis.Port,
+            "RPUSH app:list a",
+            "SET other 1",
+            $"ACL SETUSER reader on >secret ~{pattern} +@read +@connection +info +time",
+            $"ACL SETUSER writer on >secret ~{pattern} +@all"
+        );
+        Task<CliRun> MatchAsync(string from, string to) =>
+            new Surroundings().RunAsync(
+                "import",
+                $"redis://{from}",
+                "--to",
+                $"redis://{to}",
+                "--match",
+                pattern,
+                "--replace"
+            );
+        string ofNode = $"127.0.0.1:{node.RedisPort}";
+
+        AssertRun(await MatchAsync($"reader:secret@127.0.0.1:{redis.Port}", ofNode), ExitCode.Success, "1\t0\t0\n");
+        await SendAsync(node.RedisPort, "RPUSH app:list b");
+        AssertRun(await MatchAsync(ofNode, $"writer:secret@127.0.0.1:{redis.Port}"), ExitCode.Success, "1\t0\t0\n");
+
+        Assert.Equal(["[a b]", ":2"], await SendAsync(redis.Port, "LRANGE app:list 0 -1", "DBSIZE"));
+    }
+
     [SkippableFact]
     public async Task A_target_with_keys_needs_replace_and_a_repetition_doubles_nothing()
     {

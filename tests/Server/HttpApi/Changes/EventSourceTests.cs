@@ -4,7 +4,7 @@ using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.HttpApi.Changes;
 
-/// <summary>A browser's <c>EventSource</c> connects again after the end of a stream, but never after an error.</summary>
+/// <summary>An <c>EventSource</c> connects again after the end of a stream, but never after an error.</summary>
 public sealed class EventSourceTests
 {
     private const string Accept = "Accept: text/event-stream\r\n";
