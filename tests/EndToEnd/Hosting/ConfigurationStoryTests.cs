@@ -17,7 +17,7 @@ public sealed class ConfigurationStoryTests : IDisposable
 
     public void Dispose() => _machines.Dispose();
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task The_guide_prints_what_it_shows_although_the_primary_dies_before_the_rollback()
     {
         Skip.If(Programs.Find("curl") is null, "curl is not installed");

@@ -26,7 +26,7 @@ internal sealed class SimHistories(Pump pump, AppliedLog applied, Func<string, E
                 FormerValueOf(record) == value,
                 $"the history of {key} has a gap before {record.ToJsonString()}"
             );
-            LogPosition.TryParse((string)record["version"]!, out LogPosition version);
+            pump.Require(LogPosition.TryParse((string)record["version"]!, out LogPosition version), "a bad version");
             value = TextOf(applied.Find(key, version)!);
         }
 
