@@ -48,7 +48,7 @@ internal static class CommandLine
     public static Task<int> RunAsync(string[] args, Terminal terminal, CancellationToken cancellationToken = default)
     {
         ParseResult parsed = Parse(args, terminal);
-        if (FindError(parsed) is { } error)
+        if ((FindValueOfSwitch(parsed, args) ?? FindError(parsed)) is { } error)
         {
             terminal.Report($"{RedisAddress.HideCredentials(error)} See: {FullName(parsed.CommandResult)} --help");
             return Task.FromResult(ExitCode.Usage);
@@ -120,6 +120,24 @@ internal static class CommandLine
         shared.AddTo(root);
         ExamplesHelp.AddTo(root);
         return root;
+    }
+
+    // System.CommandLine would read "--if-absent=false" as the switch, and then the argument "false".
+    private static string? FindValueOfSwitch(ParseResult parsed, string[] args)
+    {
+        var switches = parsed.CommandResult.Command.Options.OfType<Option<bool>>();
+        foreach (string word in args.TakeWhile(static word => word != "--"))
+        {
+            if (
+                word.Split('=', ':') is [var name, _, ..]
+                && switches.Any(one => one.Name == name || one.Aliases.Contains(name))
+            )
+            {
+                return $"{name} takes no value.";
+            }
+        }
+
+        return null;
     }
 
     // Returns the words that run a command, such as "diststore get".

@@ -1,7 +1,6 @@
 using System.Net;
 using Diststore.Core.Concurrency;
 using Diststore.Server.Connections.Cluster;
-using Diststore.Server.Settings.Sections;
 using Diststore.Server.Settings.Values;
 
 namespace Diststore.Gateway;
@@ -9,26 +8,11 @@ namespace Diststore.Gateway;
 /// <summary>Resolves the host names of the setting <c>Cluster:Join</c>. Thread-safe.</summary>
 internal sealed class GatewayEndpoints(IReadOnlyList<HostAndPort> endpoints, NameCache names, TimeProvider time)
 {
-    public const int MaxNames = 100;
-
     /// <summary>The limit of addresses per name. Further ones are ignored.</summary>
     public const int MaxAddresses = 16;
 
     // The last resolved addresses of each endpoint. Each array is replaced and never modified, so readers need no lock.
     private readonly IPAddress[]?[] _addresses = new IPAddress[endpoints.Count][];
-
-    /// <summary>
-    /// Parses a list such as <c>host,host:port</c>. Returns null if an item is invalid, or if there are more than
-    /// <see cref="MaxNames"/> items.
-    /// </summary>
-    public static IReadOnlyList<HostAndPort>? TryParse(string text)
-    {
-        string[] texts = text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
-        int port = new SiloPortOptions().GatewayPort;
-        HostAndPort[] endpoints = [.. texts.Select(entry => HostAndPort.TryParse(entry, port)).OfType<HostAndPort>()];
-        bool areAllValid = endpoints.Length == texts.Length;
-        return areAllValid && endpoints.Length <= MaxNames ? endpoints : null;
-    }
 
     /// <summary>The names with their addresses or errors, for log messages.</summary>
     public string Description => string.Join(", ", endpoints.Select(Describe));

@@ -11,6 +11,7 @@ using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.HttpApi.Settings;
 using Diststore.Server.Access;
+using Diststore.Server.Formats;
 using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Http;
 
@@ -213,8 +214,7 @@ internal static class HttpTargets
         }
         else if (expiry.At is { } at)
         {
-            Assert.True(Expiry.TryParseTime(at.ToString("O"), out DateTimeOffset? same, out _));
-            Assert.Equal<DateTimeOffset?>(at, same);
+            Assert.Equal<DateTimeOffset?>(at, Rfc3339.Parse(at.ToString("O")));
         }
     }
 

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
+using Diststore.Server.Formats;
 
 namespace Diststore.Cli.Commands;
 
@@ -119,7 +120,7 @@ internal sealed class EventsCommand : ClusterCommand
             OutputKind.Json => CliJson.Line(clusterEvent),
             OutputKind.Plain => string.Join(
                 '\t',
-                EntryJson.Timestamp(clusterEvent.Time),
+                Rfc3339.Format(clusterEvent.Time),
                 clusterEvent.Node,
                 clusterEvent.Kind,
                 clusterEvent.Level,
@@ -132,7 +133,7 @@ internal sealed class EventsCommand : ClusterCommand
     private static string TableRow(ClusterEvent clusterEvent)
     {
         string row =
-            $"{EntryJson.Timestamp(clusterEvent.Time)}  {clusterEvent.Level, -7}  {EscapedText.Of(clusterEvent.Text)}";
+            $"{Rfc3339.Format(clusterEvent.Time)}  {clusterEvent.Level, -7}  {EscapedText.Of(clusterEvent.Text)}";
         return clusterEvent.Detail is null ? row : $"{row}: {EscapedText.Of(clusterEvent.Detail)}";
     }
 }

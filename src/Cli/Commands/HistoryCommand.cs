@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
+using Diststore.Server.Formats;
 
 namespace Diststore.Cli.Commands;
 
@@ -71,7 +72,7 @@ internal sealed class HistoryCommand : ClusterCommand
         {
             string[] fields =
             [
-                EntryJson.Timestamp(record.Time),
+                Rfc3339.Format(record.Time),
                 record.Token ?? "-",
                 record.Version,
                 record.Deleted ? "delete" : "put",
@@ -96,7 +97,7 @@ internal sealed class HistoryCommand : ClusterCommand
         EntryJson.Line(json =>
         {
             json.WriteString("key", key);
-            json.WriteString("time", EntryJson.Timestamp(record.Time));
+            json.WriteString("time", Rfc3339.Format(record.Time));
             json.WriteString("token", record.Token);
             json.WriteString("version", record.Version);
             json.WriteString("kind", record.Deleted ? "delete" : "put");

@@ -216,7 +216,7 @@ internal sealed class ImportCommand : ClusterCommand
             {
                 // The entry is null for a blank line.
                 FileEntry? entry = Import.Parse(line, lines.LineNumber);
-                if (Import.HasExpired(entry))
+                if (entry?.ExpiresAt <= TimeProvider.System.GetUtcNow())
                 {
                     expired++;
                 }

@@ -95,6 +95,11 @@ internal sealed class WatchCommand : ClusterCommand
                 );
             }
 
+            if (!isOnce)
+            {
+                ClosedOutput.EndsProcess(Terminal);
+            }
+
             since ??= await client.GetPositionAsync(cancellationToken);
             while (true)
             {

@@ -3,6 +3,7 @@ using System.Text;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
+using Diststore.Server.Formats;
 
 namespace Diststore.Cli.Configuring;
 
@@ -24,7 +25,7 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
         DateTimeOffset since = history.CompleteSince ?? throw Refusal(HistoryOptions.NotCovered);
         if (since > time)
         {
-            throw Refusal($"the history of these keys reaches back only to {EntryJson.Timestamp(since)}");
+            throw Refusal($"the history of these keys reaches back only to {Rfc3339.Format(since)}");
         }
 
         Dictionary<string, FileEntry?> states = [];
@@ -108,7 +109,7 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
         return isValid && time.Kind != DateTimeKind.Unspecified && time <= history.Now
             ? time
             : throw new UsageException(
-                $"'{text}' is not a past time with its zone, such as {EntryJson.Timestamp(history.Now)}"
+                $"'{text}' is not a past time with its zone, such as {Rfc3339.Format(history.Now)}"
             );
     }
 }

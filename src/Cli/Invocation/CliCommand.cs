@@ -56,6 +56,8 @@ internal abstract class CliCommand : Command
             }
             else
             {
+                // By default, a switch would take the next word if that is true or false.
+                (symbol as Option<bool>)?.Arity = ArgumentArity.Zero;
                 Options.Add((Option)symbol);
             }
         }

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Cli.Setup;
 using Diststore.Client;
+using Diststore.Server.Formats;
 
 namespace Diststore.Cli.Invocation;
 
@@ -56,6 +57,6 @@ internal sealed partial class CliJson : JsonSerializerContext
             reader.GetDateTimeOffset();
 
         public override void Write(Utf8JsonWriter writer, DateTimeOffset value, JsonSerializerOptions options) =>
-            writer.WriteStringValue(EntryJson.Timestamp(value));
+            writer.WriteStringValue(Rfc3339.Format(value));
     }
 }

@@ -1,10 +1,10 @@
 using System.Buffers;
-using System.Globalization;
 using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Unicode;
 using Diststore.Client;
+using Diststore.Server.Formats;
 
 namespace Diststore.Cli.Invocation;
 
@@ -58,7 +58,7 @@ internal static class EntryJson
 
         if (info.ExpiresAt is { } expiresAt)
         {
-            json.WriteString("expiresAt", Timestamp(expiresAt));
+            json.WriteString("expiresAt", Rfc3339.Format(expiresAt));
         }
 
         if (entry is not null && Utf8.IsValid(entry.Value.Span))
@@ -70,8 +70,4 @@ internal static class EntryJson
             json.WriteBase64String("value", entry.Value.Span);
         }
     }
-
-    /// <summary>Formats a timestamp like the API.</summary>
-    public static string Timestamp(DateTimeOffset time) =>
-        time.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 }

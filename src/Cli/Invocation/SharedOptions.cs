@@ -25,7 +25,6 @@ internal sealed class SharedOptions(Terminal terminal)
 {
     private const string DefaultUrl = "http://127.0.0.1:8181";
     private const double DefaultTimeoutSeconds = 30;
-    private const int MaxTokenFileBytes = 64 * 1024;
 
     // Each attempt gets the call's timeout divided by this number. So a call has time for further addresses if an
     // address does not respond.
@@ -252,17 +251,7 @@ internal sealed class SharedOptions(Terminal terminal)
             return null;
         }
 
-        if (new FileInfo(file) is { Exists: true, Length: > MaxTokenFileBytes })
-        {
-            throw new UsageException($"{file} is not a token file: it has more than {MaxTokenFileBytes} bytes");
-        }
-
-        string? token = File.ReadLines(file).FirstOrDefault()?.Trim();
-        if (string.IsNullOrEmpty(token))
-        {
-            throw new UsageException($"the first line of {file} is empty");
-        }
-
-        return token;
+        string token = SettingsFolder.ReadText(file).Split('\n', '\r')[0].Trim();
+        return token is "" ? throw new UsageException($"the first line of {file} is empty") : token;
     }
 }

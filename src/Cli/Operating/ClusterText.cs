@@ -1,6 +1,7 @@
 using System.Globalization;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
+using Diststore.Server.Formats;
 
 namespace Diststore.Cli.Operating;
 
@@ -64,7 +65,7 @@ internal static class ClusterText
     private static string PlainLine(NodeSummary row)
     {
         long? keyCount = row.Node is { IsReachable: true } ? row.Node.Keys : null;
-        string missingSince = (row.Missing ?? row.Down)?.Since is { } since ? EntryJson.Timestamp(since) : "";
+        string missingSince = (row.Missing ?? row.Down)?.Since is { } since ? Rfc3339.Format(since) : "";
         return string.Join(
             '\t',
             row.Name,
@@ -160,7 +161,7 @@ internal static class ClusterText
         row switch
         {
             { Missing: { } missing } => missing.StateText(),
-            { Down.Since: { } since } => $"down since {EntryJson.Timestamp(since)}",
+            { Down.Since: { } since } => $"down since {Rfc3339.Format(since)}",
             { State: "silent" } => "does not answer",
             { State: "syncing", SyncedFraction: { } synced } =>
                 $"syncing, has {Math.Floor(synced * 100):F0} % of the keys",

@@ -1,5 +1,5 @@
-using Diststore.Cli.Invocation;
 using Diststore.Client;
+using Diststore.Server.Formats;
 
 namespace Diststore.Cli.Operating;
 
@@ -139,6 +139,6 @@ internal static class MissingNodeText
     public static string StateText(this MissingNode missing)
     {
         string state = missing.IsInMaintenance ? "in maintenance" : "missing";
-        return missing.Since is { } since ? $"{state} since {EntryJson.Timestamp(since)}" : state;
+        return missing.Since is { } since ? $"{state} since {Rfc3339.Format(since)}" : state;
     }
 }

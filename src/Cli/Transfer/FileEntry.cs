@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
+using Diststore.Server.Formats;
 
 namespace Diststore.Cli.Transfer;
 
@@ -110,15 +111,10 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
         return new FileEntry(key, value, contentType, expiresAt);
     }
 
-    private static DateTimeOffset ReadExpiry(JsonElement json)
-    {
-        if (!json.TryGetDateTimeOffset(out DateTimeOffset time))
-        {
-            throw new UsageException("expiresAt is not a time");
-        }
-
-        return time;
-    }
+    private static DateTimeOffset? ReadExpiry(JsonElement json) =>
+        json.ValueKind == JsonValueKind.Null
+            ? null
+            : Rfc3339.Parse($"{json}") ?? throw new UsageException(Rfc3339.InvalidExpiry);
 
     private static byte[] ReadBase64(JsonElement json)
     {

@@ -28,9 +28,6 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
         }
     }
 
-    /// <summary>True if the entry has expired by the local clock.</summary>
-    public static bool HasExpired(FileEntry? entry) => entry?.ExpiresAt <= TimeProvider.System.GetUtcNow();
-
     /// <summary>Imports all lines up to the first invalid one.</summary>
     /// <exception cref="UsageException">A line is invalid. Only the lines before it are stored.</exception>
     /// <exception cref="CommandFailedException">The server rejected a line.</exception>
@@ -61,10 +58,17 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
         CancellationToken cancellationToken
     )
     {
+        DateTimeOffset? now = null;
         while (await lines.ReadAsync(cancellationToken) is { } line)
         {
             FileEntry? entry = Parse(line, lines.LineNumber);
-            if (HasExpired(entry))
+            if (entry?.ExpiresAt is not null)
+            {
+                // If this machine's clock is ahead, it would skip live keys.
+                now ??= await client.Cluster.GetTimeAsync(cancellationToken);
+            }
+
+            if (entry?.ExpiresAt <= now)
             {
                 ExpiredCount++;
             }

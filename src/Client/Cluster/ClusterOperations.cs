@@ -118,6 +118,17 @@ public class ClusterOperations
         );
     }
 
+    /// <summary>Returns the time of a server, in whole seconds, for the command-line program.</summary>
+    internal Task<DateTimeOffset> GetTimeAsync(CancellationToken cancellationToken) =>
+        _runner.RunAsync<DateTimeOffset>(
+            new Call("time", HttpMethod.Get, "/health/ready", RetryCondition.Always),
+            static (response, _) =>
+                response.Status == 200
+                    ? new(DateTimeOffset.Parse(response.Header("Date") ?? "", CultureInfo.InvariantCulture))
+                    : null,
+            cancellationToken
+        );
+
     /// <summary>Returns the size of all keys and values, for the command-line program.</summary>
     internal Task<long> GetDataBytesAsync(CancellationToken cancellationToken)
     {

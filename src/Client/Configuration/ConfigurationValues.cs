@@ -24,17 +24,19 @@ internal sealed class ConfigurationValues(string prefix, Action<Exception> repor
     /// <param name="value">The value.</param>
     /// <param name="values">Receives the configuration values, if it is not null.</param>
     /// <param name="configKey">The configuration key of the whole value.</param>
+    /// <param name="encoding">The encoding of a value without a byte order mark. Default: UTF-8.</param>
     /// <exception cref="FormatException">The value is not valid JSON.</exception>
     public static string ReadJson(
         string name,
         byte[] value,
         Dictionary<string, string?>? values = null,
-        string configKey = ""
+        string configKey = "",
+        Encoding? encoding = null
     )
     {
         try
         {
-            string text = TextBytes.Decode(value);
+            string text = TextBytes.Decode(value, encoding);
             using JsonDocument json = JsonDocument.Parse(
                 text,
                 new JsonDocumentOptions { AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip }
@@ -87,6 +89,22 @@ internal sealed class ConfigurationValues(string prefix, Action<Exception> repor
             || type.MediaType!.EndsWith("+json", StringComparison.OrdinalIgnoreCase);
     }
 
+    // Returns null if the media type has no known charset, such as the common utf8.
+    private static Encoding? EncodingOf(DiststoreEntry entry)
+    {
+        _ = MediaTypeHeaderValue.TryParse(entry.ContentType, out MediaTypeHeaderValue? type);
+        string charset = type?.CharSet?.Trim('"') ?? "utf-8";
+        try
+        {
+            return CodePagesEncodingProvider.Instance.GetEncoding(charset)
+                ?? Encoding.GetEncoding(charset, EncoderFallback.ExceptionFallback, DecoderFallback.ExceptionFallback);
+        }
+        catch (Exception e) when (e is ArgumentException or NotSupportedException)
+        {
+            return null;
+        }
+    }
+
     private Converted Convert(DiststoreEntry entry, Converted? last, IDictionary<string, string?> inUse)
     {
         string configKey = entry.Key[prefix.Length..].Replace("/", ConfigurationPath.KeyDelimiter);
@@ -99,7 +117,8 @@ internal sealed class ConfigurationValues(string prefix, Action<Exception> repor
                     $"The value of '{entry.Key}' has the media type {entry.ContentType}, but",
                     entry.Value.ToArray(),
                     values,
-                    configKey
+                    configKey,
+                    EncodingOf(entry)
                 );
                 return new Converted(entry, values);
             }
@@ -113,11 +132,10 @@ internal sealed class ConfigurationValues(string prefix, Action<Exception> repor
                 );
             }
 
-            // Editors on Windows begin a file with a byte order mark.
-            values[configKey] = Encoding.UTF8.GetString(entry.Value.Span).TrimStart('\uFEFF');
+            values[configKey] = TextBytes.Decode(entry.Value.ToArray(), EncodingOf(entry));
             return new Converted(entry, values);
         }
-        catch (Exception e) when (e is FormatException or DiststoreRequestException)
+        catch (Exception e) when (e is FormatException or DiststoreRequestException or DecoderFallbackException)
         {
             // A DiststoreRequestException means that the key is a large collection.
             var error = e as FormatException ?? new FormatException($"'{entry.Key}': {e.Message}", e);

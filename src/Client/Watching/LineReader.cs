@@ -9,11 +9,11 @@ internal sealed class LineTooLongException(string message) : IOException(message
 /// </summary>
 /// <param name="stream">The stream.</param>
 /// <param name="maxBytes">The maximum length of a line.</param>
-/// <param name="initialBytes">The size of the buffer while all lines are short.</param>
-/// <param name="isFile">True if the last line may lack its line feed. A response that ends so is incomplete.</param>
-internal sealed class LineReader(Stream stream, int maxBytes, int initialBytes = 16 * 1024, bool isFile = false)
+internal sealed class LineReader(Stream stream, int maxBytes)
 {
-    private byte[] _buffer = new byte[initialBytes];
+    private const int InitialBytes = 16 * 1024; // the size of the buffer while all lines are short
+
+    private byte[] _buffer = new byte[InitialBytes];
     private int _start; // the offset in the buffer of the first byte that was not returned yet
     private int _end; // the offset after the last byte that was read from the stream
 
@@ -45,19 +45,7 @@ internal sealed class LineReader(Stream stream, int maxBytes, int initialBytes =
             int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellationToken).ConfigureAwait(false);
             if (read == 0)
             {
-                if (_start == _end)
-                {
-                    return null;
-                }
-
-                if (!isFile)
-                {
-                    throw new EndOfStreamException("The response ends within a line.");
-                }
-
-                ReadOnlyMemory<byte> lastLine = _buffer.AsMemory(_start.._end);
-                _start = _end;
-                return lastLine;
+                return _start == _end ? null : throw new EndOfStreamException("The response ends within a line.");
             }
 
             _end += read;
@@ -74,8 +62,8 @@ internal sealed class LineReader(Stream stream, int maxBytes, int initialBytes =
         {
             // A long line may have enlarged the buffer. The buffer returns to its initial size once the bytes that are
             // not returned yet fit into that size.
-            bool canShrink = buffered < initialBytes && _buffer.Length > initialBytes;
-            byte[] target = canShrink ? new byte[initialBytes] : _buffer;
+            bool canShrink = buffered < InitialBytes && _buffer.Length > InitialBytes;
+            byte[] target = canShrink ? new byte[InitialBytes] : _buffer;
             _buffer.AsSpan(_start, buffered).CopyTo(target);
             _buffer = target;
             _start = 0;

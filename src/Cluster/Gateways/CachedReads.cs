@@ -37,7 +37,6 @@ internal sealed class CachedReads(
 
     private static readonly TimeSpan MaxMultiGetWait = TimeSpan.FromSeconds(1);
 
-    private readonly SharedFetches _shared = new(cache, name, stalenessBound);
     private readonly MultiGet _multiGet = new(
         name,
         new ConcurrencyLimiter(
@@ -123,7 +122,7 @@ internal sealed class CachedReads(
     }
 
     private Task<ReadResult> HandleMissAsync(string key, ReadOptions options) =>
-        _shared.ReadAsync(key, options, () => FetchAsync(key, options));
+        _multiGet.Shared.ReadAsync(key, options, () => FetchAsync(key, options));
 
     private async Task<ReadResult> FetchAsync(string key, ReadOptions options)
     {

@@ -20,7 +20,10 @@ internal static class TextBytes
     /// <exception cref="DecoderFallbackException">The bytes are invalid in their encoding.</exception>
     public static string Decode(byte[] bytes, Encoding? encoding = null)
     {
-        using var reader = new StreamReader(new MemoryStream(bytes), encoding ?? StrictUtf8);
+        using StreamReader reader = Open(new MemoryStream(bytes), encoding);
         return reader.ReadToEnd();
     }
+
+    /// <summary>Like <see cref="Decode"/>, for a long text.</summary>
+    public static StreamReader Open(Stream bytes, Encoding? encoding = null) => new(bytes, encoding ?? StrictUtf8);
 }

@@ -1,21 +1,28 @@
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Sections;
 using Diststore.Server.Settings.Values;
 
 namespace Diststore.Gateway.Settings;
 
 internal sealed record GatewaySettings : CommonSettings
 {
+    private const int MaxNames = 100;
+
     public GatewaySettings() => UseGatewayPorts();
 
     public override GatewayClusterOptions Cluster { get; } = new();
 
-    /// <summary>
-    /// The nodes' endpoints in <c>Cluster:Join</c>, to which this gateway connects; none if the setting is invalid.
-    /// </summary>
+    /// <summary>The nodes of <c>Cluster:Join</c>, to which this gateway connects.</summary>
     public IReadOnlyList<HostAndPort> Gateways =>
-        GatewayEndpoints.TryParse(Cluster.Join?.ToString() ?? "127.0.0.1") ?? [];
+        [
+            .. Entries
+                .Select(static entry => HostAndPort.TryParse(entry, new SiloPortOptions().GatewayPort))
+                .OfType<HostAndPort>(),
+        ];
+
+    private List<string> Entries => Cluster.Join?.FindAll(static entry => entry is not "") ?? ["127.0.0.1"];
 
     /// <summary>The identity that the gateway proves to the silos; <see langword="null"/> without a key.</summary>
     public PeerIdentity? Identity => ClusterKey.ParseSetting(Security.ClusterKey, PeerRole.Gateway, Node.Name);
@@ -37,7 +44,7 @@ internal sealed record GatewaySettings : CommonSettings
 
     protected override IEnumerable<string> Validate()
     {
-        if (Gateways.Count == 0)
+        if (Entries.Count is 0 or > MaxNames || Gateways.Count < Entries.Count)
         {
             yield return "Cluster:Join takes nodes with commas between them, each as host or host:port";
         }

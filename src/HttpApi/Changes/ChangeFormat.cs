@@ -5,6 +5,7 @@ using System.Text.Json;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.HttpApi.Responses;
+using Diststore.Server.Formats;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Net.Http.Headers;
 

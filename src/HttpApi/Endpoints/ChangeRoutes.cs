@@ -45,10 +45,10 @@ internal sealed class ChangeRoutes(
         }
 
         string? sinceText = parameters[0];
-        string? live = parameters[1];
+        string? live = parameters[1]?.ToLowerInvariant(); // Python and .NET write True
         string? prefix = parameters[2];
         string? key = parameters[3];
-        string? values = parameters[4];
+        string? values = parameters[4]?.ToLowerInvariant();
         if (
             !TryGetSince(context.Request, sinceText, out ResumeToken since, out problem)
             || !TryGetFilter(prefix, key, values, out ChangeFilter filter, out problem)

@@ -12,6 +12,7 @@ using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Redis.Commands;
 using Diststore.Server.Calls;
+using Diststore.Server.Formats;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Net.Http.Headers;
@@ -57,8 +58,8 @@ internal sealed class ListRoutes(ClusterCalls cluster, ServerOptions options)
         string? after = parameters[1] is "" ? null : parameters[1]; // an empty "after" asks for the first page
         string? limitText = parameters[2];
         string? consistency = parameters[3];
-        string? values = parameters[4];
-        string? count = parameters[5];
+        string? values = parameters[4]?.ToLowerInvariant(); // Python and .NET write True
+        string? count = parameters[5]?.ToLowerInvariant();
         byte[]? pattern = parameters[6] is { } match ? Encoding.UTF8.GetBytes(match) : null;
         if (limitText == "0")
         {

@@ -7,6 +7,7 @@ using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Server.Calls;
 using Diststore.Server.Connections;
+using Diststore.Server.Formats;
 using Diststore.Server.Limits;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;

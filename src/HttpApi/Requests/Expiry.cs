@@ -1,5 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
-using System.Globalization;
+using Diststore.Server.Formats;
 
 namespace Diststore.HttpApi.Requests;
 
@@ -9,9 +9,6 @@ namespace Diststore.HttpApi.Requests;
 internal readonly record struct Expiry(TimeSpan? Duration, DateTimeOffset? At)
 {
     private const string Never = "none";
-    private const int MaxFractionDigits = 7; // 100 ns
-
-    private static readonly string[] Formats = ["yyyy-MM-dd'T'HH:mm:ssK", "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK"];
 
     /// <summary>Parses the parameters <c>ttl</c> and <c>expiresAt</c>. At most one may be set.</summary>
     public static bool TryParse(
@@ -28,11 +25,15 @@ internal readonly record struct Expiry(TimeSpan? Duration, DateTimeOffset? At)
             return false;
         }
 
-        DateTimeOffset? at = null;
-        bool isValid =
-            TimeToLive.TryParse(ttl, out TimeSpan? timeToLive, out problem)
-            && TryParseTime(expiresAt, out at, out problem);
-        expiry = new Expiry(timeToLive, at);
+        if (expiresAt is not null)
+        {
+            expiry = new Expiry(Duration: null, Rfc3339.Parse(expiresAt));
+            problem = expiry.At is null ? $"{Rfc3339.InvalidExpiry} (in a query, escape + as %2B)" : null;
+            return problem is null;
+        }
+
+        bool isValid = TimeToLive.TryParse(ttl, out TimeSpan? timeToLive, out problem);
+        expiry = new Expiry(timeToLive, At: null);
         return isValid;
     }
 
@@ -57,63 +58,5 @@ internal readonly record struct Expiry(TimeSpan? Duration, DateTimeOffset? At)
         }
 
         return TryParse(ttl == Never ? null : ttl, expiresAt, out expiry, out problem);
-    }
-
-    /// <summary>Parses a time in the format of RFC 3339. <paramref name="time"/> is null if the text is null.</summary>
-    public static bool TryParseTime(string? text, out DateTimeOffset? time, [NotNullWhen(false)] out string? problem)
-    {
-        time = null;
-        problem = null;
-        if (text is null)
-        {
-            return true;
-        }
-
-        bool isValid = DateTimeOffset.TryParseExact(
-            TrimFraction(text),
-            Formats,
-            CultureInfo.InvariantCulture,
-            DateTimeStyles.None,
-            out DateTimeOffset at
-        );
-        time = at;
-
-        // A time without an offset would be taken as local time.
-        if (!isValid || !HasOffset(text))
-        {
-            problem =
-                "expiresAt must be a time as in RFC 3339, like 2030-01-31T12:00:00.000Z "
-                + "(in a query, escape + as %2B)";
-            return false;
-        }
-
-        return true;
-    }
-
-    // Returns true if the text ends with "Z", or with an offset like "+01:00".
-    private static bool HasOffset(string text)
-    {
-        if (text.EndsWith('Z'))
-        {
-            return true;
-        }
-
-        bool hasSign = text.Length > 6 && text[^6] is '+' or '-';
-        return hasSign && text[^3] == ':';
-    }
-
-    // Cuts the fraction of a second to the 7 digits that .NET accepts. RFC 3339 allows any number of digits, and many
-    // programs write nanoseconds.
-    private static string TrimFraction(string text)
-    {
-        int fractionStart = text.IndexOf('.', StringComparison.Ordinal) + 1;
-        int digits = text.AsSpan(fractionStart).IndexOfAnyExceptInRange('0', '9');
-        bool hasFraction = fractionStart > 0;
-        if (!hasFraction || digits <= MaxFractionDigits)
-        {
-            return text;
-        }
-
-        return text.Remove(fractionStart + MaxFractionDigits, digits - MaxFractionDigits);
     }
 }

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Formats;
 
 namespace Diststore.HttpApi.Requests;
 
@@ -81,16 +82,8 @@ internal static class JsonValues
     }
 
     /// <summary>Reads a time in the format of RFC 3339.</summary>
-    public static DateTimeOffset ReadTime(ref Utf8JsonReader reader)
-    {
-        string text = ReadText(ref reader);
-        if (!Expiry.TryParseTime(text, out DateTimeOffset? time, out string? problem))
-        {
-            throw new InvalidJsonValueException(problem);
-        }
-
-        return time!.Value;
-    }
+    public static DateTimeOffset ReadTime(ref Utf8JsonReader reader) =>
+        Rfc3339.Parse(ReadText(ref reader)) ?? throw new InvalidJsonValueException(Rfc3339.InvalidExpiry);
 }
 
 /// <summary>A value that the API refuses. The message goes to the client; the serializer adds the path.</summary>

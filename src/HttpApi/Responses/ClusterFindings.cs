@@ -1,3 +1,5 @@
+using Diststore.Server.Formats;
+
 namespace Diststore.HttpApi.Responses;
 
 /// <summary>Finds the problems of a cluster. Both <c>diststore check</c> and the dashboard show them.</summary>

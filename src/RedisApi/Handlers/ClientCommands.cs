@@ -3,6 +3,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Access;
 using static Diststore.RedisApi.Sessions.SessionFlags;
 
 namespace Diststore.RedisApi.Handlers;
@@ -47,7 +48,7 @@ internal static class ClientCommands
             + $"db={settings.Database} sub={Count(SubscriptionKind.Channel)} psub={Count(SubscriptionKind.Pattern)} "
             + $"ssub={Count(SubscriptionKind.ShardChannel)} multi={session.Multi?.QueuedCommands?.Count ?? -1} "
             + $"qbuf={session.WaitingBytes} qbuf-free=0 argv-mem=0 obl=0 oll=0 omem={session.Replies.Length} "
-            + $"tot-mem={session.HeldBytes} cmd={session.LastCommand?.Name ?? "NULL"} user={session.User.Name} "
+            + $"tot-mem={session.HeldBytes} cmd={session.LastCommand?.Name ?? "NULL"} user={AuditLog.EncodeName(session.User.Name)} "
             + $"resp={session.Replies.Protocol} lib-name={settings.LibraryName} lib-ver={settings.LibraryVersion}\n";
 
         int Count(SubscriptionKind kind) =>

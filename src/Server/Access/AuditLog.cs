@@ -28,6 +28,9 @@ public sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILo
     /// <summary>Percent-encodes a key for the audit log. Slashes stay as they are.</summary>
     public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/");
 
+    /// <summary>Percent-encodes a token's name as far as needed to make it one word.</summary>
+    public static string EncodeName(string name) => name.Replace("%", "%25").Replace(" ", "%20");
+
     /// <summary>
     /// Logs a request. A served request gets one line for each of its <paramref name="keys"/>, which the caller has
     /// passed through <see cref="Encode"/>. A refused request gets one line with its first key. Only one refusal per
@@ -43,7 +46,7 @@ public sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILo
         bool isRefused
     )
     {
-        string tokenName = principal?.Name ?? None;
+        string tokenName = EncodeName(principal?.Name ?? None);
         if (!isRefused)
         {
             foreach (string key in keys.DefaultIfEmpty(None))

@@ -1,3 +1,5 @@
+using System.Buffers;
+
 namespace Diststore.Server.Access;
 
 /// <summary>
@@ -12,17 +14,17 @@ public static class SmallFile
     /// <summary>Reads a file. Returns the error message, or <see langword="null"/>.</summary>
     /// <param name="path">The file.</param>
     /// <param name="maxBytes">The maximum length of the file.</param>
-    /// <param name="content">
-    /// Receives the content. This buffer must be at least one byte longer than <paramref name="maxBytes"/>.
-    /// </param>
-    /// <param name="length">The length of the content.</param>
+    /// <param name="content">The content.</param>
     /// <param name="isExposed">
     /// True if all users can read the file, or if a user who is not its owner can change it. Always false on Windows.
     /// </param>
-    public static string? Read(string path, int maxBytes, Span<byte> content, out int length, out bool isExposed)
+    public static string? Read(string path, int maxBytes, out byte[] content, out bool isExposed)
     {
-        length = 0;
+        content = [];
         isExposed = false;
+
+        // One byte more than the maximum shows whether the file is too long.
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(maxBytes + 1);
         try
         {
             using var file = new FileStream(
@@ -34,15 +36,13 @@ public static class SmallFile
             );
             isExposed =
                 !OperatingSystem.IsWindows() && (File.GetUnixFileMode(file.SafeFileHandle) & ExposingModes) != 0;
-
-            // One byte more than the maximum shows whether the file is too long.
-            length = file.ReadAtLeast(content[..(maxBytes + 1)], maxBytes + 1, throwOnEndOfStream: false);
-            if (length > maxBytes)
+            content = buffer[..file.ReadAtLeast(buffer, maxBytes + 1, throwOnEndOfStream: false)];
+            if (content.Length > maxBytes)
             {
                 return $"which is longer than {maxBytes} bytes";
             }
 
-            return length == 0 ? "which is empty" : null;
+            return content.Length == 0 ? "which is empty" : null;
         }
         catch (Exception exception) when (exception is FileNotFoundException or DirectoryNotFoundException)
         {
@@ -55,6 +55,11 @@ public static class SmallFile
         catch (Exception exception) when (exception is IOException or ArgumentException or NotSupportedException)
         {
             return $"which cannot be read: {exception.Message.TrimEnd('.')}";
+        }
+        finally
+        {
+            // The buffer may contain a private key.
+            ArrayPool<byte>.Shared.Return(buffer, clearArray: true);
         }
     }
 

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Security.Cryptography;
 using System.Text;
 using Diststore.Core.Formats;
@@ -130,34 +129,25 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
     // Returns the hash and the texts of the files. If a file cannot be read, returns the error message and no texts.
     private (string HashOrError, string[]? Texts) Read()
     {
-        byte[] buffer = ArrayPool<byte>.Shared.Rent(maxBytes + 1);
-        try
+        string hash = "";
+        List<string> texts = [];
+        foreach (SettingFile file in files)
         {
-            string hash = "";
-            List<string> texts = [];
-            foreach (SettingFile file in files)
+            string? problem = SmallFile.Read(file.Path, maxBytes, out byte[] content, out bool isExposed);
+            if (file == secret)
             {
-                string? problem = SmallFile.Read(file.Path, maxBytes, buffer, out int length, out bool isExposed);
-                if (file == secret)
-                {
-                    _isSecretExposed = isExposed;
-                }
-
-                if (problem is not null)
-                {
-                    return (Invalid(file, problem).Message, null);
-                }
-
-                hash += Convert.ToHexString(SHA256.HashData(buffer.AsSpan(0, length)));
-                texts.Add(TextBytes.Decode(buffer[..length], Encoding.UTF8));
+                _isSecretExposed = isExposed;
             }
 
-            return (hash, texts.ToArray());
+            if (problem is not null)
+            {
+                return (Invalid(file, problem).Message, null);
+            }
+
+            hash += Convert.ToHexString(SHA256.HashData(content));
+            texts.Add(TextBytes.Decode(content, Encoding.UTF8));
         }
-        finally
-        {
-            // The buffer may contain a private key.
-            ArrayPool<byte>.Shared.Return(buffer, clearArray: true);
-        }
+
+        return (hash, texts.ToArray());
     }
 }

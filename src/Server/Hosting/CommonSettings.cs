@@ -257,7 +257,7 @@ public abstract record CommonSettings
         );
 
         // Such a file is refused and not decoded, because a running cluster may have made another key from its bytes.
-        byte[] key = ConfigFile.ReadSecretBytes(Setting, path, MaxKeyFileBytes, Warnings);
+        byte[] key = ConfigFile.ReadSecret(Setting, path, MaxKeyFileBytes, Warnings);
         ConfigurationException.ThrowIf(
             !Utf8.IsValid(key) || key.Contains((byte)0) || key.AsSpan().StartsWith(Encoding.UTF8.Preamble),
             $"{Setting} names {path}, which begins with a byte order mark, or is not UTF-8 text. Save it as UTF-8 "

@@ -1,6 +1,4 @@
-using System.Text;
 using System.Text.Json;
-using Diststore.Core.Formats;
 using Diststore.Server.Access;
 using Microsoft.Extensions.Configuration;
 
@@ -21,12 +19,8 @@ public static class ConfigFile
         return Parse(path, new MemoryStream(content));
     }
 
-    /// <summary>Returns the text of a file with tokens. Only its comments can have other characters than ASCII.</summary>
-    internal static string ReadSecret(string setting, string path, int maxBytes, List<string> warnings) =>
-        TextBytes.Decode(ReadSecretBytes(setting, path, maxBytes, warnings), Encoding.UTF8);
-
     /// <summary>Reads a file with secrets. Adds a warning if other users can read or change it.</summary>
-    internal static byte[] ReadSecretBytes(string setting, string path, int maxBytes, List<string> warnings)
+    internal static byte[] ReadSecret(string setting, string path, int maxBytes, List<string> warnings)
     {
         // This error omits the path, because an operator may have given the secret itself in place of a path.
         ConfigurationException.ThrowIf(
@@ -65,9 +59,8 @@ public static class ConfigFile
 
     private static byte[] ReadBytes(string source, string path, int maxBytes, out bool isExposed)
     {
-        byte[] content = new byte[maxBytes + 1]; // the extra byte reveals a file that is too long
-        string? problem = SmallFile.Read(path, maxBytes, content, out int length, out isExposed);
+        string? problem = SmallFile.Read(path, maxBytes, out byte[] content, out isExposed);
         ConfigurationException.ThrowIf(problem is not null, $"{source} names {path}, {problem}.");
-        return content[..length];
+        return content;
     }
 }

@@ -30,7 +30,10 @@ public sealed class TransferTests : IAsyncLifetime
     private static readonly Gen<Entry> AnyEntry = Gen.Select(
         Key,
         Gen.OneOf(Gen.Byte.Array[0, 40], Gen.String[0, 20].Select(static text => Encoding.UTF8.GetBytes(text))),
-        Gen.OneOf<string?>(null, "text/plain", "image/png; a=\"b\"", "odd"),
+        Gen.OneOf(
+            Gen.OneOf<string?>(null, "text/plain", "image/png; a=\"b\"", "odd"),
+            Gen.String[Gen.Char[' ', '~'], 1, 12].Select(string? (type) => type)
+        ),
         Gen.Int[0, 3]
             .Select(static years =>
                 years == 0 ? (DateTimeOffset?)null : new DateTimeOffset(2300 + years, 2, 3, 4, 5, 6, 789, TimeSpan.Zero)
@@ -279,7 +282,7 @@ public sealed class TransferTests : IAsyncLifetime
     [InlineData("{\"key\":\"k\",\"text\":\"\\ud800\"}", "")]
     [InlineData("{\"key\":\"\",\"text\":\"\"}", "1 to 8192 bytes")]
     [InlineData("{\"key\":\"\\u0000\",\"text\":\"\"}", "NUL")]
-    [InlineData("{\"key\":\"k\",\"text\":\"\",\"expiresAt\":\"soon\"}", "not a time")]
+    [InlineData("{\"key\":\"k\",\"text\":\"\",\"expiresAt\":\"soon\"}", "must be a time")]
     [InlineData("{\"key\":\"k\",\"text\":\"\",\"color\":1}", "'color'")]
     [InlineData("[]", "")]
     [InlineData("{\"key\":\"k\",\"te", "")]

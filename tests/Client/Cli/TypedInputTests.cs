@@ -1,8 +1,10 @@
 using System.Text;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Setup;
+using Diststore.Core.Model.Entries;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
+using Microsoft.AspNetCore.Builder;
 
 namespace Diststore.Client.Tests.Cli;
 
@@ -19,6 +21,26 @@ public sealed class TypedInputTests : IAsyncLifetime
     {
         await _server.DisposeAsync();
         _folder.Dispose();
+    }
+
+    [Fact]
+    public async Task A_switch_does_not_take_the_next_word()
+    {
+        Assert.Equal(0, (await CliRun.OfAsync(_server, "put", "flag", "--if-absent", "true")).Code);
+        Assert.Equal(1, (await CliRun.OfAsync(_server, "put", "flag", "--if-absent", "false")).Code);
+        Assert.Equal("true"u8, _server.Store.Replicated["flag"].Value!);
+    }
+
+    [Theory]
+    [InlineData("put", "flag", "--if-absent=false")]
+    [InlineData("put", "flag", "--if-absent:false")]
+    [InlineData("delete", "--prefix", "a", "--yes=false")]
+    public async Task A_switch_with_a_value_is_refused(params string[] arguments)
+    {
+        CliRun run = await CliRun.OfAsync(_server, arguments);
+        Assert.Equal(ExitCode.Usage, run.Code);
+        Assert.Contains("takes no value", run.Error);
+        Assert.Empty(_server.Store.Replicated);
     }
 
     [Theory]
@@ -63,6 +85,74 @@ public sealed class TypedInputTests : IAsyncLifetime
         byte[] file = Saved("# ä\nRedis:Scripts=false\nRedis:Scripts=true", encoding);
         CliRun applied = await CliRun.WithInputAsync(_server, file, "config", "apply", "-");
         Assert.Contains("Line 3 is invalid. It repeats a setting", applied.Error);
+    }
+
+    [Theory]
+    [InlineData("utf-8")]
+    [InlineData("utf-16")]
+    [InlineData("utf-16BE")]
+    public async Task An_import_may_have_a_byte_order_mark(string encoding)
+    {
+        // So long that some reads end within a surrogate pair.
+        string text = string.Concat(Enumerable.Repeat("ä😀", 200_000));
+        string lines = $$"""{"key":"a","text":"{{text}}"}{{"\n"}}{"key":"b","text":""}""";
+        CliRun run = await CliRun.WithInputAsync(_server, Saved(lines, encoding), "import");
+        Assert.Equal(("2\t0\n", ""), (run.Output, run.Error));
+        Assert.Equal(text, Encoding.UTF8.GetString(_server.Store.Replicated["a"].Value!));
+    }
+
+    [Fact]
+    public async Task An_import_in_a_code_page_is_refused()
+    {
+        byte[] line = Encoding.Latin1.GetBytes("""{"key":"a","text":"ä"}""");
+        CliRun run = await CliRun.WithInputAsync(_server, line, "import");
+        Assert.Equal(ExitCode.Usage, run.Code);
+        Assert.Contains("not UTF-8", run.Error);
+    }
+
+    [Theory]
+    [InlineData("null", 0, "")]
+    [InlineData("\"2300-01-02T03:04:05\"", 2, "like 2030-01-31T12:00:00.000Z")]
+    [InlineData("\"2300-01-02\"", 2, "like 2030-01-31T12:00:00.000Z")]
+    [InlineData("1900000000", 2, "like 2030-01-31T12:00:00.000Z")]
+    public async Task An_imported_expiry_has_an_offset_or_is_null(string json, int code, string says)
+    {
+        byte[] line = Encoding.UTF8.GetBytes($$"""{"key":"a","text":"","expiresAt":{{json}}}""");
+        CliRun run = await CliRun.WithInputAsync(_server, line, "import");
+        Assert.Equal(code, run.Code);
+        Assert.Contains(says, run.Error);
+        Assert.Equal(code == 0, _server.Store.Replicated.ContainsKey("a"));
+    }
+
+    [Fact]
+    public async Task An_import_skips_entries_by_the_clock_of_the_server()
+    {
+        DateTimeOffset now = DateTimeOffset.UtcNow.AddHours(-2);
+        await using TestServer behind = await TestServer.StartAsync(addRoutes: app =>
+            app.Use(
+                (context, next) =>
+                {
+                    context.Response.Headers.Date = $"{now:R}";
+                    return next(context);
+                }
+            )
+        );
+        string lines = $$"""
+            {"key":"live","text":"","expiresAt":"{{now.AddHours(1):O}}"}
+            {"key":"expired","text":"","expiresAt":"{{now.AddHours(-1):O}}"}
+            """;
+        CliRun run = await CliRun.WithInputAsync(behind, Encoding.UTF8.GetBytes(lines), "import");
+        Assert.Equal(("1\t1\n", ""), (run.Output, run.Error));
+    }
+
+    [SkippableFact, Trait("Category", "long")]
+    public async Task A_watch_ends_with_the_reader_of_its_pipe()
+    {
+        Needs.Unix("a shell");
+        _server.Store.Change(new Entry("k", [], null, new LogPosition(1, 1)));
+        const string Script = "diststore watch --since 0 | head -1 | cut -f 4; echo ${PIPESTATUS[0]}";
+        CliRun run = await Shell.RunAsync(_server, Script);
+        Assert.Equal(($"k\n{ExitCode.BrokenPipe}\n", ""), (run.Output, run.Error));
     }
 
     private static byte[] Saved(string text, string encoding) =>

@@ -1,6 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
+using Diststore.Core.Model.Configuration;
+using Diststore.Server.Access;
 using Diststore.Server.Limits;
+using Diststore.Server.Settings.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -22,6 +25,18 @@ public sealed class AuditTests
         TestConfiguration.Line("ann", "admin", "token-one"),
         TestConfiguration.Line("bob", "write", "token-two") + " b/",
     ];
+
+    [Fact]
+    public async Task The_name_of_a_token_cannot_forge_a_field()
+    {
+        await using TestServer server = await StartAsync();
+        string hash = Convert.ToHexStringLower(TokenAuthenticator.HashOf("token-three"));
+        server.Configuration.Adopt(
+            server.Configuration.Current.Apply(new() { Tokens = [new("a key=b", TokenRole.Admin, hash)] })
+        );
+        await SendAsync(server, "POST", "/v1/cluster/backup", "token-three");
+        Assert.StartsWith("token=a%20key=b address=", Assert.Single(await LinesAsync(server, Served, 1)));
+    }
 
     [Fact]
     public async Task Administrative_requests_have_a_line()

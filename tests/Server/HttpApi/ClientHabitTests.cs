@@ -31,6 +31,17 @@ public sealed class ClientHabitTests : IAsyncLifetime
     }
 
     [Theory]
+    [InlineData("/v1/kv?values=True")]
+    [InlineData("/v1/kv?count=TRUE&values=False")]
+    [InlineData("/v1/changes?since=0&live=False&values=False")]
+    public async Task True_and_false_may_have_capitals(string target)
+    {
+        Answer answer = await _server.SendAsync("GET", target);
+        Answer expected = await _server.SendAsync("GET", target.ToLowerInvariant());
+        Assert.Equal((200, expected.Body), (answer.Status, answer.Body));
+    }
+
+    [Theory]
     [InlineData("utf-8", 200, "\"key\":\"k\"")]
     [InlineData("utf-16", 400, "UTF-8")]
     public async Task A_JSON_body_may_have_the_byte_order_mark_of_UTF_8(string encoding, int status, string says)

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using CsCheck;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -8,6 +9,7 @@ using Diststore.Storage.Backups;
 using Diststore.Storage.Files;
 using Diststore.Storage.Repair;
 using Diststore.Storage.Tests.Contract;
+using Diststore.Tests.Common;
 
 namespace Diststore.Storage.Tests.Backups;
 
@@ -78,6 +80,50 @@ public sealed class BackupTests : IDisposable
             AppendStatus.StaleEpoch,
             (await restored.AppendAsync(1, StoreWrites.Next(restored.State.Last, ("a", "1")))).Status
         );
+    }
+
+    [Fact]
+    public Task Any_entries_are_restored_unchanged()
+    {
+        Gen<string> key = Gen.String[Gen.OneOf(Gen.Char['\u0001', '\u07FF'], Gen.Char["/%漢\uFEFF\uFFFF"]), 1, 12];
+        Gen<string?> type = Gen.String[Gen.Char[' ', '~'], 0, 12].Select(static text => text is "" ? null : text);
+        Gen<DateTimeOffset?> end = Gen.Int[0, 3]
+            .Select(static years =>
+                years == 0 ? (DateTimeOffset?)null : DateTimeOffset.UnixEpoch.AddYears(300 * years)
+            );
+        return Gen.Select(key, Gen.Byte.Array[0, 40], type, end)
+            .Array[300]
+            .SampleAsync(
+                static async rows =>
+                {
+                    ImmutableArray<Entry> entries =
+                    [
+                        .. rows.DistinctBy(static row => row.Item1)
+                            .Select(
+                                static (row, i) =>
+                                    new Entry(row.Item1, row.Item2, row.Item3, new LogPosition(1, i + 1), row.Item4)
+                            ),
+                    ];
+                    using var from = new TestFolder();
+                    using var to = new TestFolder();
+                    using var file = new MemoryStream();
+                    await using (RocksStore store = from.Open())
+                    {
+                        await store.WriteAsync(new Batch(LogPosition.Zero, entries, DateTimeOffset.UnixEpoch));
+                        await store.BackupAsync(file);
+                    }
+
+                    file.Position = 0;
+                    RocksStore.Restore(file, to.Options);
+                    await using RocksStore restored = to.Open();
+                    Assert.Equal(
+                        entries,
+                        (await restored.ScanAsync(All)).Entries.OrderBy(static entry => entry.Version)
+                    );
+                },
+                iter: LongRun.Inputs(2),
+                threads: 1
+            );
     }
 
     [Fact]

@@ -24,6 +24,9 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter, SharedFe
     /// <summary>Limits the reads that wait for the limiter, each for a limited time.</summary>
     public const int MaxWaiting = 1024;
 
+    /// <summary>The running fetches of this process.</summary>
+    public SharedFetches Shared => shared;
+
     /// <summary>The result of a read that the limiter rejected.</summary>
     public static ReadResult TooManyWaiting(string name) =>
         new(ReadOutcome.Busy, Entry: null, name, "too many reads of many keys are waiting");

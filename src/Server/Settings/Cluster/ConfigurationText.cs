@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text;
 using Diststore.Core.Model.Configuration;
 using Diststore.Server.Access;
@@ -20,7 +21,11 @@ public static class ConfigurationText
         Dictionary<string, string> settings = [];
         List<AccessToken> tokens = [];
         List<string> revoked = [];
-        foreach ((int index, string line) in text.TrimStart('\uFEFF').Split('\n').Index())
+        foreach (
+            (int index, string line) in text.TrimStart('\uFEFF')
+                .Split(["\r\n", "\r", "\n"], StringSplitOptions.None)
+                .Index()
+        )
         {
             try
             {
@@ -53,7 +58,7 @@ public static class ConfigurationText
                 ConfigurationRules.CheckId(id);
                 revoked.Add(id);
             }
-            else if (fields.Length >= 3 && RoleNames.Parse(fields[1]) is { } role)
+            else if (fields.Length >= 3 && !IsSetting(fields) && RoleNames.Parse(fields[1]) is { } role)
             {
                 AccessToken token = ParseToken(fields, role);
                 ConfigurationException.ThrowIf(tokens.Exists(other => other.Hash == token.Hash), "It repeats a token.");
@@ -88,10 +93,14 @@ public static class ConfigurationText
             string[] rules =
             [
                 .. token.Rules.SelectMany(static rule =>
-                    (string[])[RoleNames.Of(rule.Role), AuditLog.Encode(rule.Prefix)]
+                    (string[])[RoleNames.Of(rule.Role), rule.Prefix is "-" ? "%2D" : AuditLog.Encode(rule.Prefix)]
                 ),
             ];
-            text.AppendJoin(' ', [token.Name, RoleNames.Of(token.Role), token.Hash, .. rules.Skip(1)]).Append('\n');
+            text.AppendJoin(
+                    ' ',
+                    [AuditLog.EncodeName(token.Name), RoleNames.Of(token.Role), token.Hash, .. rules.Skip(1)]
+                )
+                .Append('\n');
         }
 
         foreach (string id in configuration.Revoked)
@@ -102,9 +111,18 @@ public static class ConfigurationText
         return text.ToString();
     }
 
+    // The value of a setting can have spaces, and the name of a token can have an equals sign.
+    private static bool IsSetting(string[] fields) =>
+        fields[0].Contains('=') && fields[2].Length != 2 * SHA256.HashSizeInBytes;
+
     private static AccessToken ParseToken(string[] fields, TokenRole role)
     {
-        var token = new AccessToken(fields[0], role, fields[2].ToLowerInvariant(), IsFromFile: true);
+        var token = new AccessToken(
+            Uri.UnescapeDataString(fields[0]),
+            role,
+            fields[2].ToLowerInvariant(),
+            IsFromFile: true
+        );
         if (fields.Length > 3)
         {
             token = token.With(fields[3..].Prepend(fields[1]).Chunk(2).Select(ParseRule));
@@ -121,6 +139,11 @@ public static class ConfigurationText
             throw new ConfigurationException("After the prefix, only pairs of read|write and a prefix may follow.");
         }
 
+        // These are the remains of sha256sum, a comment, quotes and a pattern.
+        ConfigurationException.ThrowIf(
+            encoded is "-" or ['#' or '"' or '\'' or '*', ..] or [.., '*'],
+            "A prefix has no quotes and no *, and no comment or - may follow the hash. If you mean that character, percent-encode it."
+        );
         string? prefix = null;
         bool isValid =
             HeaderText.IsVisibleAscii(encoded)

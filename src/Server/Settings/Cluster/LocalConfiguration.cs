@@ -1,4 +1,6 @@
+using System.Text;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Formats;
 using Diststore.Core.Model.Configuration;
 using Diststore.Server.Access;
 using Diststore.Server.Settings.Sections;
@@ -100,10 +102,10 @@ internal static partial class LocalConfiguration
 
     private static ConfigurationChange ReadFile(string path, List<string> warnings)
     {
-        string text = ConfigFile.ReadSecret(FileSetting, path, ConfigurationText.MaxBytes, warnings);
+        byte[] content = ConfigFile.ReadSecret(FileSetting, path, ConfigurationText.MaxBytes, warnings);
         try
         {
-            ConfigurationChange file = ConfigurationText.Parse(text);
+            ConfigurationChange file = ConfigurationText.Parse(TextBytes.Decode(content, Encoding.UTF8));
             ConfigurationException.ThrowIf(file.Tokens.Length == 0, "It has no token.");
             return file;
         }
