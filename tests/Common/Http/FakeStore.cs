@@ -209,10 +209,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
             return fixedAnswer;
         }
 
-        if (
-            request is CommandRequest { Commands: var commands }
-            && commands.All(static command => command is ForgetHistory)
-        )
+        if (request is CommandRequest { Pipelines: [[ForgetHistory]] })
         {
             return new WriteResult(WriteOutcome.Done, default, Name); // this store keeps no history
         }
