@@ -50,7 +50,7 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
         using HttpResponseMessage missing = await http.GetAsync(new Uri("/v1/kv/missing", UriKind.Relative));
         Assert.False(missing.IsSuccessStatusCode);
 
-        const int Sequence = 2; // the key, and the idempotency record of its write
+        const int Sequence = 3; // the key, the idempotency record of its write, and the prefixes of the history
         string shown = "";
         await Eventually.TrueAsync("the other node has synced, and says so", async () =>
         {

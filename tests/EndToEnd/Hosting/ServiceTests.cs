@@ -180,7 +180,7 @@ public sealed class ServiceTests
         Assert.True(exit == 0, output);
         JsonElement found = JsonDocument.Parse(output).RootElement;
         Assert.Equal(
-            ("shop", 2, backup.Length, 4), // the idempotency record of each write takes a sequence too
+            ("shop", 2, backup.Length, 5), // idempotency records and the prefixes of the history take sequences too
             (
                 found.GetProperty("cluster").GetString(),
                 found.GetProperty("entries").GetInt32(),
