@@ -314,7 +314,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             return false;
         }
 
-        if (_syncStarts.OnFailure(nameof(DiskSpace.Full)))
+        if (_syncStarts.OnFailure(nameof(DiskSpace)))
         {
             context.Log.NoRoomToSync();
         }
