@@ -1,6 +1,7 @@
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary;
+using Diststore.Cluster.Replication.Primary.Reads;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Cluster.Replication.Secondary;
 using Diststore.Core.Model;
@@ -36,7 +37,9 @@ internal sealed class RoleManager
         _context = context;
         _onApplied = onApplied;
         LocalCache = cache;
-        Changes = new();
+        var changes = new RecentChanges();
+        Changes = changes;
+        Listings = new StoreListings(context, changes);
         Backlog = new();
         Views = new ViewTracker(context, EnterActiveView);
         Reporter = new FailureReporter(context, Views);
@@ -91,6 +94,9 @@ internal sealed class RoleManager
 
     /// <summary>The latest changes of the data that this node serves.</summary>
     public RecentChanges Changes => _context.SchedulerOnly(field);
+
+    /// <summary>Reads listings from the store, while this node is an in-sync master.</summary>
+    public StoreListings Listings => _context.SchedulerOnly(field);
 
     /// <summary>The messages of the latest batches that this master has applied.</summary>
     public MessageBacklog Backlog => _context.SchedulerOnly(field);

@@ -192,15 +192,17 @@ internal sealed class ListRoutes(ClusterCalls cluster, ServerOptions options)
 
     private Rendered FindOrRender(ListQuery query, ListResult page, byte[]? pattern, string node)
     {
-        // All empty pages have the same array.
-        if (query.IsStrong || pattern is not null || page.Keys is [] || node != options.Name)
+        // All empty pages have the same array, and a master keeps only first pages for strong listings.
+        bool isLater = query is { IsStrong: true, After: not null };
+        if (isLater || pattern is not null || page.Keys is [] || node != options.Name)
         {
             return Render(query, page, pattern);
         }
 
+        TimeSpan maxAge = query.IsStrong ? TimeSpan.MinValue : MaxPositionAge;
         if (
             !_rendered.TryGetValue(page.Keys, out Rendered? rendered)
-            || (rendered.Position != page.Position && cluster.Time.GetElapsedTime(rendered.At) > MaxPositionAge)
+            || (rendered.Position != page.Position && cluster.Time.GetElapsedTime(rendered.At) > maxAge)
         )
         {
             rendered = Render(query, page, pattern);

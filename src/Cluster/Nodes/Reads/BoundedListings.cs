@@ -1,7 +1,6 @@
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication;
-using Diststore.Cluster.Replication.Primary.Reads;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
@@ -16,8 +15,6 @@ internal sealed class BoundedListings(
     CachedListings cached
 )
 {
-    private readonly StoreListings _store = new(context); // node scheduler only
-
     public async ValueTask<Reply<ListResult>> ListAsync(ListQuery query)
     {
         Reply<ListResult>? own = roleManager.ReadSource.IsFromStore
@@ -50,7 +47,7 @@ internal sealed class BoundedListings(
             // Only the primary's own clock decides that a key has expired. So the secondary also reads such keys, and
             // then leaves the page to the primary.
             DateTimeOffset readAt = mayLag ? DateTimeOffset.UnixEpoch : now;
-            Reply<ListResult> reply = await _store.ReadAsync(query, source.Timeline, readAt);
+            Reply<ListResult> reply = await roleManager.Listings.ReadAsync(query, source.Timeline, readAt);
             TimeSpan? timeToLive = reply.Value?.TimeToLive - (now - readAt);
             if (reply.IsRefused || (mayLag && timeToLive <= TimeSpan.Zero))
             {

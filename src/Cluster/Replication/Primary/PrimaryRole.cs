@@ -101,7 +101,7 @@ internal sealed class PrimaryRole
         // Reads.
         Reads = new PrimaryReads(context, State, Verifier, _expiry, Invalidations, readSource);
         Queries = new PrimaryQueries(context, State, Verifier, _expiry, Broker);
-        Listings = new PrimaryListings(context, State, Verifier, _evaluator, eviction);
+        Listings = new PrimaryListings(context, State, Verifier, _evaluator, eviction, roleManager.Listings);
     }
 
     /// <summary>The time since this node became the primary.</summary>

@@ -124,6 +124,51 @@ public sealed class CrowdTests : IAsyncLifetime
         Assert.True((await _node.ListAsync(query)).Value is not null);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task An_unchanged_page_needs_no_scan(bool isStrong)
+    {
+        var query = new ListQuery("k", After: null, Limit: 10, isStrong, ListFields.Values);
+        await _node.ListAsync(query);
+        WriteResult other = await _node.WriteAsync(new Write("other", [1]));
+
+        _store.CloseGate();
+        ListResult page = (await _node.ListAsync(query).AsTask().WaitAsync(Deadline)).Value!;
+
+        Assert.Equal(("k", other.Version), (Assert.Single(page.Keys).Key, page.Position));
+    }
+
+    [Fact]
+    public async Task Repeated_listings_show_each_write_and_each_expiry()
+    {
+        var random = new Random(1);
+        Dictionary<string, (byte Value, int Until)> expected = [];
+        _store.SweepsNothing = true;
+        int now = 0;
+        for (int step = 0; step < 500; step++)
+        {
+            string key = $"{random.Next(3)}/{random.Next(4)}";
+            byte[]? value = random.Next(3) == 0 ? null : [(byte)step];
+            TimeSpan? life = value is not null && random.Next(2) == 0 ? TimeSpan.FromMilliseconds(5) : null;
+            await _node.WriteAsync(new Write(key, value, TimeToLive: life));
+            expected[key] = (value?[0] ?? 0, value is null ? 0 : now + (life?.Milliseconds ?? 1000));
+            now++;
+            _time.Advance(TimeSpan.FromMilliseconds(1));
+
+            string prefix = $"{random.Next(3)}/";
+            var query = new ListQuery(prefix, After: null, Limit: 10, random.Next(2) == 0, ListFields.Values);
+            ListResult page = (await _node.ListAsync(query)).Value!;
+            Assert.Equal(
+                expected
+                    .Where(pair => pair.Key[0] == prefix[0] && pair.Value.Until > now)
+                    .Select(static pair => (pair.Key, pair.Value.Value))
+                    .Order(),
+                page.Keys.Select(static listed => (listed.Key, listed.Value![0]))
+            );
+        }
+    }
+
     [Fact]
     public async Task A_page_of_expired_keys_does_not_end_the_listing()
     {

@@ -13,11 +13,10 @@ internal sealed class PrimaryListings(
     PrimaryState primary,
     PrimaryVerifier verifier,
     BatchEvaluator evaluator,
-    Eviction eviction
+    Eviction eviction,
+    StoreListings store
 )
 {
-    private readonly StoreListings _store = new(context);
-
     public async Task<Reply<ListResult>> ListAsync(ListQuery query)
     {
         if (!await verifier.VerifyForReadAsync())
@@ -28,7 +27,7 @@ internal sealed class PrimaryListings(
         Reply<ListResult> page =
             query.Fields == ListFields.Totals
                 ? ReadTotals()
-                : await _store.ReadAsync(query, primary.View.Timeline, context.UtcNow);
+                : await store.ReadAsync(query, primary.View.Timeline, context.UtcNow);
         return primary.HasEnded ? primary.NotPrimary : page;
     }
 

@@ -1,3 +1,4 @@
+using Diststore.Cluster.Caching;
 using Diststore.Cluster.Context;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
@@ -8,7 +9,7 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Cluster.Replication.Primary.Reads;
 
 /// <summary>Reads the pages of listings from a master's store. Node scheduler only.</summary>
-internal sealed class StoreListings(NodeContext context)
+internal sealed class StoreListings(NodeContext context, RecentChanges changes)
 {
     /// <summary>
     /// The maximum number of pages in progress. A page with values counts as <see cref="ValuesWeight"/> pages, because
@@ -25,6 +26,7 @@ internal sealed class StoreListings(NodeContext context)
     // rows, so other work can run in between.
     private const int MaxCountScans = 16;
 
+    private readonly UnchangedPages _unchanged = new(context, changes);
     private readonly ConcurrencyLimiter _pages = new(
         MaxPages,
         MaxWaiting,
@@ -35,6 +37,11 @@ internal sealed class StoreListings(NodeContext context)
     /// <summary>Reads a page, without the keys that have expired at <paramref name="now"/>.</summary>
     public Task<Reply<ListResult>> ReadAsync(ListQuery query, Guid timeline, DateTimeOffset now)
     {
+        if (_unchanged.Find(query, timeline, now) is { } unchanged)
+        {
+            return Task.FromResult<Reply<ListResult>>(unchanged);
+        }
+
         long began = context.Timestamp;
         return _pages.RunAsync(
             ReadPageAsync,
@@ -45,7 +52,9 @@ internal sealed class StoreListings(NodeContext context)
         async Task<Reply<ListResult>> ReadPageAsync()
         {
             ListResult page = await (query.Fields == ListFields.Count ? CountAsync(query, now) : ListAsync(query, now));
-            return page with { Timeline = timeline, TimeToLive = page.TimeToLive - context.TimeSince(began) };
+            page = page with { Timeline = timeline, TimeToLive = page.TimeToLive - context.TimeSince(began) };
+            _unchanged.Keep(query, page);
+            return page;
         }
     }
 
