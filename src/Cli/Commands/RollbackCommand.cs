@@ -13,6 +13,7 @@ internal sealed class RollbackCommand : ClusterCommand
     {
         Description =
             "A version of KEY, or a time: 10m for ten minutes ago, or one as 'history' prints it. "
+            + "A change at that very time stays, so give an earlier time to undo it. "
             + "Default for KEY: the state before its last change.",
         HelpName = "VERSION|TIME",
     };
@@ -55,6 +56,11 @@ internal sealed class RollbackCommand : ClusterCommand
         var past = new PastStates(await _keys.ReadAsync(client, parsed, cancellationToken), current);
         var difference = new Difference(current, isTime ? past.AtTime(to!) : past.AtVersion(text, to));
         await difference.PrintAsync(Terminal, OutputOf(parsed));
+        if (isTime && difference.Count == 0)
+        {
+            Terminal.Report("a change at that very time stays; to undo it, give an earlier time");
+        }
+
         if (!isKey && difference.Count > 0 && !parsed.GetValue(_yes))
         {
             string question =

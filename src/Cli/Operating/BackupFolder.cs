@@ -32,6 +32,11 @@ internal sealed class BackupFolder(string path, DateTimeOffset now)
     /// <summary>Keeps other backups out until the result is disposed, and deletes the files of killed ones.</summary>
     public IDisposable Lock()
     {
+        if (!_folder.Exists)
+        {
+            throw new DirectoryNotFoundException($"the folder {_folder.FullName} does not exist; create it first");
+        }
+
         IDisposable locked = LockFile.Take(Path.Combine(_folder.FullName, "diststore.lock"));
         AtomicFile.DeleteIncomplete(Path.Combine(_folder.FullName, "diststore-*.backup"));
         return locked;

@@ -136,7 +136,7 @@ internal static class ClusterText
 
         if (state.Masters is { IsWritable: true, Witness: { } witness, FormerMaster: var former })
         {
-            yield return $"Each write is on two disks: {witness} is the witness, from which {former} can recover.";
+            yield return $"Each write is on two disks: {witness} is the witness, from which {former} can recover if it keeps its disk.";
         }
         else if (state.Masters is { IsWritable: true, Secondary: null })
         {

@@ -58,7 +58,7 @@ internal static class ClusterFindings
         if (masters is { Writable: true, Witness: { } witness })
         {
             yield return new(
-                $"each write is on two disks: {witness} is the witness, from which {masters.FormerMaster} can recover",
+                $"each write is on two disks: {witness} is the witness, from which {masters.FormerMaster} can recover if it keeps its disk",
                 ExpectedMasters: 2
             );
         }

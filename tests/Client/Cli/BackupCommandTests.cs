@@ -27,6 +27,15 @@ public sealed class BackupCommandTests : IAsyncLifetime
         _folder.Dispose();
     }
 
+    [Fact]
+    public async Task A_missing_folder_is_named()
+    {
+        CliRun run = await BackUpAsync("missing/");
+
+        Assert.Equal(6, run.Code);
+        Assert.EndsWith("missing/ does not exist; create it first\n", run.Error, StringComparison.Ordinal);
+    }
+
     [SkippableFact]
     public async Task A_backup_has_its_name_once_it_is_whole()
     {

@@ -186,6 +186,20 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_rollback_to_the_time_of_a_change_says_that_the_change_stays()
+    {
+        await _client.PutAsync(Prefix + "a", "good");
+        _time.Advance(TimeSpan.FromHours(1));
+        await _client.PutAsync(Prefix + "a", "bad");
+        string time = (await RunAsync(0, "history", Prefix + "a")).Output.Split('\t')[0];
+
+        CliRun run = await RunAsync(0, "rollback", "--prefix", Prefix, "--to", time);
+
+        Assert.Contains("give an earlier time", run.Error, StringComparison.Ordinal);
+        Assert.Equal(["a text/plain bad"], await EntriesAsync());
+    }
+
+    [Fact]
     public async Task Keys_without_a_history_are_not_rolled_back()
     {
         await _client.PutAsync("sessions/a", "1");

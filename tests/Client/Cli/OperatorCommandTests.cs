@@ -133,7 +133,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         _server.Store.Status = () =>
             Of("a", null, false, [], Live("a", NodeRole.Primary, 1, 1), Live("c", NodeRole.Cache, 0, 0))
                 .WithWitness("c", former: "b");
-        const string Disks = "on two disks: c is the witness, from which b can recover.\n";
+        const string Disks = "on two disks: c is the witness, from which b can recover if it keeps its disk.\n";
 
         Assert.Equal(
             (1, $"WARNING: writes go on, but no failover is possible: only a is in sync; each write is {Disks}"),
