@@ -68,7 +68,7 @@ securityContext:
 {{/* Takes the name of a setting. The result is empty unless "diststore config" lists that setting. */}}
 {{- define "diststore.isClusterWide" -}}
 {{- $masters := "Masters:(MinInSync|RestartGrace|TombstoneRetention|IdempotencyRetention)" -}}
-{{- regexFind (printf "(?i)^(%s|Data:MaxBytes|Redis:(EvictableDatabases|AllowFlush|Scripts))$" $masters) . -}}
+{{- regexFind (printf "(?i)^(%s|Data:MaxBytes|History:Prefixes|Redis:(EvictableDatabases|AllowFlush|Scripts))$" $masters) . -}}
 {{- end }}
 
 {{/* The variables of the values "settings" and "env", without the cluster-wide settings. */}}
