@@ -37,6 +37,9 @@ internal sealed class SimNetwork(Pump pump)
     /// <summary>The range of that additional delay, in milliseconds.</summary>
     public (int Min, int Max) SlowdownMilliseconds { get; set; } = (150, 300);
 
+    /// <summary>True if a call over a cut link fails at once, as at a firewall that rejects it.</summary>
+    public bool RejectsCalls { get; set; }
+
     public SimMembership Membership { get; } = new(pump);
 
     /// <summary>The writes whose reply has reached a relay.</summary>
@@ -83,6 +86,12 @@ internal sealed class SimNetwork(Pump pump)
         SimScheduler caller = from.Scheduler;
         if (_losesNext.Remove((from.Name, to)))
         {
+            return reply.Task;
+        }
+
+        if (RejectsCalls && _cut.Contains((MachineOf(from.Name), MachineOf(to))))
+        {
+            pump.Schedule(Delay(), () => caller.Post(() => reply.SetException(new IOException("rejected"))));
             return reply.Task;
         }
 

@@ -148,6 +148,7 @@ internal sealed class WitnessScenarios
         _cluster.Network.Separate(deposed.Name, [away.Name, .. SimCluster.RegistryNames]);
         _cluster.StartIfDown(away);
         bool keepsWitness = _random.Next(2) == 0;
+        _cluster.Network.RejectsCalls = _random.Next(2) == 0; // otherwise each ping's timeout outlasts the lease
         _cluster.Storage.ViewStored += view =>
         {
             if (view.IsRecovering && !keepsWitness)
@@ -327,9 +328,11 @@ internal sealed class WitnessScenarios
 
     private async Task WriteUntilReplacedAsync(SimNode node)
     {
+        // Only the replay of a short log ends while the read lease lasts.
+        var pause = TimeSpan.FromMilliseconds(_random.Next(2) == 0 ? 10 : 1000);
         for (int i = 0; i < 1000 && await TryWriteAsync(node.Node!); i++)
         {
-            await Task.Delay(TimeSpan.FromMilliseconds(10), node.Clock);
+            await Task.Delay(pause, node.Clock);
         }
     }
 
