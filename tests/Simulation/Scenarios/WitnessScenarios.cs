@@ -136,6 +136,7 @@ internal sealed class WitnessScenarios
 
         Await("all stop", () => stops.TrueForAll(static stop => stop.IsCompleted));
         Array.ForEach([.. _cluster.Registries], static registry => registry.Restart());
+        _cluster.Storage.IsDown = false;
         Array.ForEach(Shuffled([.. _cluster.Nodes])[..2], _cluster.StartIfDown);
         CheckAcknowledged();
     }
@@ -291,6 +292,7 @@ internal sealed class WitnessScenarios
             await node.Node!.StopAsync();
             stopped.SetResult();
             _cluster.Kill(node, Never);
+            _cluster.Storage.IsDown = _cluster.Nodes.Count(static other => other.IsUp) < 2; // the nodes are the voters
         });
         return stopped.Task;
     }
