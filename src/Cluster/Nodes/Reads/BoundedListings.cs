@@ -37,7 +37,7 @@ internal sealed class BoundedListings(
 
         // The primary may have acknowledged a batch that is still pending on the secondary.
         bool mayLag = source.Kind == ReadSourceKind.Store && query.Options.MaxStale == TimeSpan.Zero;
-        if (mayLag && OwnDataLookup.MayBePending(before, key => key.StartsWith(query.Prefix, StringComparison.Ordinal)))
+        if (mayLag && PendingKeys.MayInclude(before, key => key.StartsWith(query.Prefix, StringComparison.Ordinal)))
         {
             return null;
         }

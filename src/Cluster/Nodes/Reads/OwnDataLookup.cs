@@ -2,7 +2,6 @@ using Diststore.Cluster.Caching;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 
 namespace Diststore.Cluster.Nodes.Reads;
@@ -10,9 +9,6 @@ namespace Diststore.Cluster.Nodes.Reads;
 /// <summary>Finds replicated keys in this node's local cache or store. Thread-safe; takes no lock.</summary>
 internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager, LocalCache cache)
 {
-    // Limits the search for one key in the pending batches. If they have more entries, the primary answers instead.
-    private const int MaxPendingEntries = 1024;
-
     /// <summary>
     /// Finds an entry or an absence in the local cache or, on an in-sync master, in the store. See
     /// <see cref="LocalCache.Find"/> for <paramref name="isForPeer"/>.
@@ -107,22 +103,6 @@ internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager
         return [.. headers.Select(header => ExistsUnexpired(header, source) ? header : null)];
     }
 
-    /// <summary>Returns whether a pending batch may change one of some keys.</summary>
-    public static bool MayBePending(StoreState state, Predicate<string> isMeant)
-    {
-        int entries = 0;
-        foreach (Batch batch in state.Pending)
-        {
-            entries += batch.Entries.Length;
-            if (entries > MaxPendingEntries || batch.Entries.Any(entry => isMeant(entry.Key)))
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
-
     // If it is unknown whether the entry has expired, the result is false.
     private bool ExistsUnexpired(EntryHeader? header, ReadSource source)
     {
@@ -160,7 +140,7 @@ internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager
         }
 
         // The primary may have acknowledged a batch that is still pending here.
-        return !MayBePending(before, pending => pending == key);
+        return !PendingKeys.MayInclude(before, pending => pending == key);
     }
 
     private LookupResult ToResult(string key, Entry? entry, ReadSource source, StoreState before)

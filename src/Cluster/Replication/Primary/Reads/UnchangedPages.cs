@@ -1,6 +1,5 @@
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Context;
-using Diststore.Cluster.Nodes.Reads;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
@@ -31,7 +30,7 @@ internal sealed class UnchangedPages(NodeContext context, RecentChanges changes)
         if (
             since is not { IsComplete: true, RequiresReset: false }
             || since.Changes.Any(change => query.Covers(change.Key, page))
-            || OwnDataLookup.MayBePending(state, key => query.Covers(key, page))
+            || PendingKeys.MayInclude(state, key => query.Covers(key, page))
             || timeToLive <= TimeSpan.Zero
         )
         {
