@@ -199,17 +199,17 @@ internal sealed class ListRoutes(ClusterCalls cluster, ServerOptions options)
             return Render(query, page, pattern);
         }
 
-        TimeSpan maxAge = query.IsStrong ? TimeSpan.MinValue : MaxPositionAge;
-        if (
-            !_rendered.TryGetValue(page.Keys, out Rendered? rendered)
-            || (rendered.Position != page.Position && cluster.Time.GetElapsedTime(rendered.At) > maxAge)
-        )
+        if (!_rendered.TryGetValue(page.Keys, out Rendered? rendered) || IsOutdated(rendered))
         {
             rendered = Render(query, page, pattern);
             _rendered.AddOrUpdate(page.Keys, rendered);
         }
 
         return rendered;
+
+        bool IsOutdated(Rendered known) =>
+            known.Position != page.Position
+            && (query.IsStrong || cluster.Time.GetElapsedTime(known.At) > MaxPositionAge);
     }
 
     private Rendered Render(ListQuery query, ListResult page, byte[]? pattern)

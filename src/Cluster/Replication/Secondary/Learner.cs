@@ -314,6 +314,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             return false;
         }
 
+        // The reason must differ from "Full", under which the start of a full sync is logged.
         if (_syncStarts.OnFailure(nameof(DiskSpace)))
         {
             context.Log.NoRoomToSync();

@@ -24,15 +24,18 @@ internal sealed class UnchangedPages(NodeContext context, RecentChanges changes)
             return null;
         }
 
-        // The store shows a batch a moment before its state does, so a get may have seen a pending change already.
         InvalidationPage since = changes.PageAfter(page.Position, TimeSpan.Zero);
+        bool isUnchanged =
+            since is { IsComplete: true, RequiresReset: false }
+            && !since.Changes.Any(change => query.Covers(change.Key, page));
         TimeSpan? timeToLive = page.Keys.Min(static key => key.ExpiresAt) - now;
-        if (
-            since is not { IsComplete: true, RequiresReset: false }
-            || since.Changes.Any(change => query.Covers(change.Key, page))
-            || PendingKeys.MayInclude(state, key => query.Covers(key, page))
-            || timeToLive <= TimeSpan.Zero
-        )
+        if (!isUnchanged || timeToLive <= TimeSpan.Zero)
+        {
+            return null;
+        }
+
+        // The store shows a batch a moment before its state does, so a get may have seen a pending change already.
+        if (PendingKeys.MayInclude(state, key => query.Covers(key, page)))
         {
             return null;
         }
