@@ -21,16 +21,7 @@ public sealed class ServiceTests
         int[] ports = Ports.Free(4, [IPAddress.Loopback]);
         using var ofGateway = new ServiceManagerSocket(directory.Path, "gateway.notify");
         using var ofNode = new ServiceManagerSocket(directory.Path, "node.notify");
-        using ChildProcess gateway = ChildProcess.Start(
-            directory.Path,
-            "gateway",
-            [
-                .. ofGateway.Prefix(Watchdog),
-                .. Programs.Gateway,
-                $"--Diststore:Http:Port={ports[3]}",
-                $"--Diststore:Cluster:Join=127.0.0.1:{ports[2]}",
-            ]
-        );
+        using ChildProcess gateway = StartGateway(directory, ofGateway, httpPort: ports[3], nodePort: ports[2]);
         using var gatewayHttp = new HttpCalls(IPAddress.Loopback, ports[3]);
 
         // Without a cluster, the gateway reports that it is not ready and asks for more time.
@@ -79,16 +70,7 @@ public sealed class ServiceTests
         using var directory = new TempDirectory();
         int[] ports = Ports.Free(2, [IPAddress.Loopback]);
         using var manager = new ServiceManagerSocket(directory.Path, "notify");
-        using ChildProcess gateway = ChildProcess.Start(
-            directory.Path,
-            "gateway",
-            [
-                .. manager.Prefix(Watchdog),
-                .. Programs.Gateway,
-                $"--Diststore:Http:Port={ports[0]}",
-                $"--Diststore:Cluster:Join=127.0.0.1:{ports[1]}",
-            ]
-        );
+        using ChildProcess gateway = StartGateway(directory, manager, httpPort: ports[0], nodePort: ports[1]);
 
         await manager.ReceiveUntilAsync("READY=1\nSTATUS=Not ready: the gateway has not yet found");
     }
@@ -239,4 +221,21 @@ public sealed class ServiceTests
             Assert.Equal($"{name} {version}", process.Output.TrimEnd());
         }
     }
+
+    private static ChildProcess StartGateway(
+        TempDirectory directory,
+        ServiceManagerSocket manager,
+        int httpPort,
+        int nodePort
+    ) =>
+        ChildProcess.Start(
+            directory.Path,
+            "gateway",
+            [
+                .. manager.Prefix(Watchdog),
+                .. Programs.Gateway,
+                $"--Diststore:Http:Port={httpPort}",
+                $"--Diststore:Cluster:Join=127.0.0.1:{nodePort}",
+            ]
+        );
 }
