@@ -85,8 +85,9 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
         first.Kill();
         await WaitForWitnessAsync(third, first);
         await _load.WaitForProgressAsync();
+        var copy = Stopwatch.StartNew();
         double rate = await _load.MeasureRateAsync(WaitForCopyAsync(third, Megabytes * 3 / 4));
-        output.WriteLine($"{healthyRate:F0} writes a second with two masters, {rate:F0} during the copy");
+        output.WriteLine($"{healthyRate:F0} writes a second with two masters, {rate:F0} in {copy.Elapsed} of the copy");
         output.WriteLine($"the witness and learner has {Describe(third)}");
 
         using SyscallFault? failing = await HarmDiskAsync(next, fault);

@@ -20,7 +20,7 @@ internal sealed class NewKeysLoad : IAsyncDisposable
     private readonly ConcurrentDictionary<string, string> _versions = new(); // of the acknowledged keys
     private readonly Task _writing;
     private volatile bool _isStopping;
-    private volatile bool _isMeasuring;
+    private volatile SiloProcess[]? _measuredNodes;
 
     /// <summary>Starts the writers. Each sends to one node, also while that node is down.</summary>
     public NewKeysLoad(ProcessCluster cluster)
@@ -39,14 +39,16 @@ internal sealed class NewKeysLoad : IAsyncDisposable
         return Eventually.TrueAsync(() => Acknowledged >= goal, _cluster.Tails, "writes do not go on");
     }
 
-    /// <summary>Writes without pauses while a task runs. Returns the acknowledged writes per second.</summary>
+    /// <summary>
+    /// Writes without pauses while a task runs, and only to the nodes that run. Returns the acknowledged writes per second.
+    /// </summary>
     public async Task<double> MeasureRateAsync(Task during)
     {
         int before = Acknowledged;
         var clock = Stopwatch.StartNew();
-        _isMeasuring = true;
+        _measuredNodes = [.. _cluster.Running];
         await during;
-        _isMeasuring = false;
+        _measuredNodes = null;
         return (Acknowledged - before) / clock.Elapsed.TotalSeconds;
     }
 
@@ -71,9 +73,11 @@ internal sealed class NewKeysLoad : IAsyncDisposable
 
     private async Task WriteAsync(int writer)
     {
-        HttpCalls http = _cluster.Nodes[writer % _cluster.Nodes.Count].Http;
         for (int number = 0; !_isStopping; number++)
         {
+            IReadOnlyList<SiloProcess> nodes = _measuredNodes ?? _cluster.Nodes;
+            HttpCalls http = nodes[writer % nodes.Count].Http;
+
             // The keys descend. Otherwise a listing could follow one writer for ever.
             string key = $"new-{writer:00}-{int.MaxValue - number}";
             if (await http.PutAsync(key, key.PadRight(100)).OrNothingAsync() is { Status: 201, ETag: { } version })
@@ -81,7 +85,7 @@ internal sealed class NewKeysLoad : IAsyncDisposable
                 _versions[key] = version.Trim('"');
             }
 
-            if (!_isMeasuring || !_versions.ContainsKey(key))
+            if (_measuredNodes is null || !_versions.ContainsKey(key))
             {
                 await Task.Delay(Interval, TimeProvider.System); // paces the load
             }

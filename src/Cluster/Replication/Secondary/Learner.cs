@@ -178,8 +178,10 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     private async Task<long?> PullPagesAsync()
     {
         Task<Reply<KeyPage>?> request = RequestPageAsync(context.State.Cursor);
+        var pace = new CopyPace(context.Store.WitnessLog, context.Time, context.Delay);
         while (ShouldContinue)
         {
+            await pace.YieldToWritesAsync();
             Reply<KeyPage>? reply = await request;
             if (!Accept(reply) || reply.Value is not { } page)
             {
