@@ -43,6 +43,11 @@ internal sealed class LonePrimaryDelay(
     // A node counts only if the detector knows it. Otherwise the view was made without considering it as the witness.
     private async Task<bool> DoMostVotersRunAsync(FailureDetector detector)
     {
+        if (!detector.RecentReplies.Any())
+        {
+            return false; // a new registry does not know yet how many voters there are
+        }
+
         int voters = detector.RecentReplies.Max(static reply => reply.Voters?.Voters.Length) ?? 0;
         if (voters < VoterReport.MinToSpareOne)
         {

@@ -172,12 +172,7 @@ public sealed class MasterRegistry : IRegistry
             return view;
         }
 
-        // A registry that has just started knows no node that could be the witness.
-        if (_detector.Members.Count == 0)
-        {
-            await _rounds.NextAsync();
-        }
-
+        await AwaitFirstRoundAsync();
         if (view.Other is { } other)
         {
             _detector = _detector.WithBackOff(other, Now);
@@ -196,6 +191,7 @@ public sealed class MasterRegistry : IRegistry
             return stored.View;
         }
 
+        await AwaitFirstRoundAsync();
         return await HasWrittenAsync(view.Primary)
             ? await ReplaceAsync(stored, WitnessPolicy.RenewOrDrop(view, reason, _detector))
             : view;
@@ -293,6 +289,9 @@ public sealed class MasterRegistry : IRegistry
         bool haveBothWritten = await CheckMastersAsync(view, reporter);
         return new ReportReply(haveBothWritten ? view : await ReadAsync(), haveBothWritten);
     }
+
+    // A registry that has just started knows no node that could be the witness.
+    private Task AwaitFirstRoundAsync() => _detector.Members.Count == 0 ? _rounds.NextAsync() : Task.CompletedTask;
 
     // Joins or starts a check of the primary and its partner. Returns true if there is one, and both have written.
     private Task<bool> CheckMastersAsync(MasterView view, string? reporter)

@@ -68,6 +68,36 @@ public sealed partial class RegistryTests
         Assert.Null((await _registry.DropWitnessAsync(renewed.Epoch, "refused"))!.Witness);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_new_registry_keeps_a_witness_that_stops_or_restarts(bool isBack)
+    {
+        _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
+        FakeNode c = AddVoter("c");
+        c.IsEligible = false;
+        await RoundAsync();
+        _nodes.Remove("b");
+        await RoundAsync();
+        MasterView view = _nodes.View!;
+        _nodes.Remove("c");
+        FakeNode expected = isBack ? AddVoter("c", store: c.Id.StoreId) : c;
+        expected.IsEligible = false;
+
+        MasterView? next = await Begin().DropWitnessAsync(view.Epoch, "lost");
+
+        Assert.Equal(view.Witness! with { Node = expected.Id }, next!.Witness);
+    }
+
+    [Fact]
+    public async Task A_new_registry_keeps_a_secondary_that_leaves_while_the_third_node_is_away()
+    {
+        MasterView view = _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
+        _nodes["b"].IsLeaving = true;
+
+        Assert.Equal(view, await _registry.LeaveAsync(view.Epoch, view.Other!, stops: true));
+    }
+
     private FakeNode AddVoter(string name, long keys = 0, Guid? store = null)
     {
         FakeNode node = _nodes.Add(name, keys, store);
