@@ -96,6 +96,9 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
         }
 
         DurableFiles.Fsync(file, _path);
+
+        // Otherwise later damage to the last record would pass as a torn append. Either header is right after a crash.
+        RandomAccess.Write(file, HeaderOf(state), fileOffset: 0);
         _state = state;
         return state;
     }

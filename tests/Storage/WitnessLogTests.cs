@@ -134,13 +134,13 @@ public sealed class WitnessFileTests : WitnessLogContract, IDisposable
     public async Task A_crash_during_an_append_costs_only_that_batch()
     {
         await AppendAsync(count: 2);
-        long before = new FileInfo(FilePath).Length;
+        byte[] before = await File.ReadAllBytesAsync(FilePath);
         await Log.AppendAsync(Id, BatchAt(1, 3), default);
         byte[] whole = await File.ReadAllBytesAsync(FilePath);
 
-        for (int length = (int)before; length <= whole.Length; length += 7)
+        for (int length = before.Length; length <= whole.Length; length++)
         {
-            await File.WriteAllBytesAsync(FilePath, whole[..length]);
+            await File.WriteAllBytesAsync(FilePath, [.. before, .. whole[before.Length..length]]);
             Reopen();
             Assert.Equal(length == whole.Length ? 3 : 2, (await ReadAllAsync()).Count);
         }
@@ -152,14 +152,12 @@ public sealed class WitnessFileTests : WitnessLogContract, IDisposable
     }
 
     [Fact]
-    public async Task No_changed_byte_before_the_last_batch_goes_unnoticed()
+    public async Task No_changed_byte_goes_unnoticed()
     {
-        await AppendAsync(count: 2);
-        long checkedBytes = new FileInfo(FilePath).Length;
-        await Log.AppendAsync(Id, BatchAt(1, 3), default);
+        await AppendAsync(count: 3);
         byte[] whole = await File.ReadAllBytesAsync(FilePath);
 
-        for (int i = 0; i < checkedBytes; i++)
+        for (int i = 0; i < whole.Length; i++)
         {
             await File.WriteAllBytesAsync(FilePath, [.. whole[..i], (byte)~whole[i], .. whole[(i + 1)..]]);
             Reopen();
@@ -171,6 +169,7 @@ public sealed class WitnessFileTests : WitnessLogContract, IDisposable
     [InlineData(null)]
     [InlineData(0)]
     [InlineData(100)]
+    [InlineData(-10)] // from the end
     public async Task A_missing_or_shortened_file_is_damage_and_no_empty_log(int? length)
     {
         await AppendAsync(count: 5);
@@ -179,7 +178,7 @@ public sealed class WitnessFileTests : WitnessLogContract, IDisposable
         await Assert.ThrowsAnyAsync<IOException>(() => Log.AppendAsync(Id, BatchAt(1, 6), default));
         if (length is { } kept)
         {
-            await File.WriteAllBytesAsync(FilePath, whole[..kept]);
+            await File.WriteAllBytesAsync(FilePath, whole[..(kept < 0 ? whole.Length + kept : kept)]);
         }
 
         Reopen();
