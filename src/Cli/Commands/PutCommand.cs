@@ -82,15 +82,7 @@ internal sealed class PutCommand : ClusterCommand
         // If the key became text, a live configuration would silently lose its members.
         if (parsed.GetValue(_type) is null && !parsed.GetValue(_ifAbsent))
         {
-            EntryInfo? existing = await client.GetInfoAsync(
-                key,
-                ReadOptions.Strong with
-                {
-                    NoStore = true,
-                },
-                cancellationToken
-            );
-            if (existing?.ContentType is { } type && ConfigurationValues.IsJson(type))
+            if (await ReadTypeAsync(client, key, cancellationToken) is { } type && ConfigurationValues.IsJson(type))
             {
                 string name = $"the key is {type}, which only --content-type changes, and the value";
                 bytes = Encoding.UTF8.GetBytes(ConfigurationValues.ReadJson(name, bytes));
@@ -99,6 +91,24 @@ internal sealed class PutCommand : ClusterCommand
         }
 
         return await PrintWriteAsync(parsed, key, await client.PutAsync(key, bytes, options, cancellationToken));
+    }
+
+    // GetInfoAsync would not do, because the reply to a HEAD lacks the reason why the cluster is unavailable.
+    private static async Task<string?> ReadTypeAsync(
+        DiststoreClient client,
+        string key,
+        CancellationToken cancellationToken
+    )
+    {
+        try
+        {
+            ReadOptions options = ReadOptions.Strong with { NoStore = true };
+            return (await client.GetAsync(key, options, cancellationToken))?.ContentType;
+        }
+        catch (DiststoreException exception) when (exception.Problem == DiststoreProblem.PagedKey)
+        {
+            return null; // a large Redis collection, which the put replaces
+        }
     }
 
     // Reads the whole value first. A slow input then does not use up the timeout, and the write can be retried.

@@ -2,6 +2,8 @@ using System.Net;
 using System.Net.Sockets;
 using Diststore.Cli;
 using Diststore.Cli.Invocation;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
@@ -142,6 +144,28 @@ public sealed class EntryCommandTests : IAsyncLifetime
 
         await guarded.StopAsync();
         Assert.Equal(3, (await CliRun.OfAsync(guarded, "get", "k", "--timeout", "0.3")).Code);
+    }
+
+    [Fact]
+    public async Task A_put_says_why_the_cluster_is_unavailable()
+    {
+        _server.Store.Read = new ReadResult(ReadOutcome.Unavailable, Entry: null, "a", "no master is alive");
+
+        CliRun run = await CliRun.OfAsync(_server, "put", "k", "v", "--timeout", "1");
+
+        Assert.Equal(3, run.Code);
+        Assert.Contains("no master is alive", run.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_put_replaces_a_collection_in_pages()
+    {
+        var format = new ValueFormat(Type: 1, ContentType: null, Tree: "1.2.1", Length: 9000);
+        _server.Store.Change(new Entry("k", Value: [], format, new LogPosition(1, 1)));
+
+        Assert.Equal(0, (await CliRun.OfAsync(_server, "put", "k", "v")).Code);
+
+        Assert.Equal((0, "v"), Said(await CliRun.OfAsync(_server, "get", "k")));
     }
 
     [Fact]
