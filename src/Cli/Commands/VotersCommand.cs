@@ -15,7 +15,7 @@ internal sealed class VotersCommand : CliCommand
     {
         Description =
             "show (default), add HOST..., remove HOST..., replace OLD NEW, "
-            + "or new after the disks of all voters were lost. HOST is an entry of Cluster:Join.",
+            + "or new after the disks of most voters were lost. HOST is an entry of Cluster:Join.",
         HelpName = "REQUEST",
         Arity = ArgumentArity.ZeroOrMore,
     };
@@ -70,9 +70,9 @@ internal sealed class VotersCommand : CliCommand
         await Terminal.Text.WriteLineAsync(isJson ? output : string.Join('\n', voters.Select(Line)));
 
         // After a change, the exit code says that it was done. An address of Cluster:Join may belong to a former voter.
-        bool isKnown = voters.Any(static voter => voter.Role != "none");
+        bool isKnown = voters.Any(static voter => voter.IsMember);
         bool isVoterLost = voters.Any(static voter =>
-            voter is { Role: "waiting" } or { Role: not "none", Answers: false }
+            voter is { Role: "waiting" } or { IsMember: true, Answers: false }
         );
         return request is ["show"] && (isVoterLost || !isKnown) ? ExitCode.Negative : ExitCode.Success;
     }

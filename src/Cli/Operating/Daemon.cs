@@ -43,7 +43,7 @@ internal sealed class Daemon(Terminal terminal)
     public async Task<string[]> ReadVoterHostsAsync(string config, CancellationToken cancellationToken)
     {
         string shown = await RunAsync(["--voters", "show", "--config", config], cancellationToken);
-        IEnumerable<ListedVoter> voters = ParseVoters(shown).Where(static voter => voter.Role != "none");
+        IEnumerable<ListedVoter> voters = ParseVoters(shown).Where(static voter => voter.IsMember);
         return [.. voters.Select(static voter => voter.Address.Split(':')[0])];
     }
 

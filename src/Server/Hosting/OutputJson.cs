@@ -16,4 +16,9 @@ public sealed record NodeAddresses(string Url, string? Redis, string? RedisLocal
 public sealed record VoterList(ListedVoter[] Voters);
 
 /// <summary>One voter in the output of <c>--voters</c>.</summary>
-public sealed record ListedVoter(string Address, string Role, bool Answers, Guid? Id);
+public sealed record ListedVoter(string Address, string Role, bool Answers, Guid? Id)
+{
+    /// <summary>True if the process is known to be one of the voters.</summary>
+    [JsonIgnore]
+    public bool IsMember => Role is not ("none" or "unknown");
+}

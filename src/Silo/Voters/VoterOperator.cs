@@ -227,7 +227,12 @@ public sealed class VoterOperator : IDisposable
 
     private static string RoleOf(VoterId? voter, VoterSet? voters, VoterInfo? info)
     {
-        if (voter is null || voters is null)
+        if (voters is null)
+        {
+            return "unknown";
+        }
+
+        if (voter is null)
         {
             return "none";
         }

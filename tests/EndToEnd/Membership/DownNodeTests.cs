@@ -21,6 +21,17 @@ public sealed class DownNodeTests
         Assert.Equal(3, (await showing).Output.Split("\"answers\":true").Length - 1);
     }
 
+    [Fact]
+    public async Task If_no_voter_answers_their_roles_are_unknown()
+    {
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        Parallel.ForEach(cluster.Nodes, static node => node.Kill());
+
+        (_, string shown) = await cluster[1].RunAsync(Eventually.Timeout, "--voters", "show");
+
+        Assert.Equal(3, shown.Split("\"role\":\"unknown\"").Length - 1);
+    }
+
     [SkippableFact]
     public async Task A_killed_node_is_reported_until_an_operator_forgets_it_and_a_stopped_one_is_not()
     {
