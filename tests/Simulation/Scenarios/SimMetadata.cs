@@ -27,6 +27,7 @@ internal sealed class SimMetadata
     private readonly Dictionary<int, ProposalOutcome> _outcomes = [];
     private int _appended;
     private int _changes; // of the voters, under way
+    private string? _lastError;
     private bool _isHealed;
     private bool _isQuiet; // no random faults, and no clients
 
@@ -119,7 +120,7 @@ internal sealed class SimMetadata
         }
         catch (Exception exception) when (exception is MetadataUnavailableException or TimeoutException)
         {
-            // The outcome is unknown.
+            _lastError = exception.Message; // the outcome is unknown
         }
     }
 
@@ -359,8 +360,10 @@ internal sealed class SimMetadata
         bool isRemembered = _machines.Any(one =>
             one != machine && JoinAddresses.Contains(one.Name) && one.Disk?.ChosenVoters is not null
         );
+
+        // The first set may be under way, with the id of a disk that is lost already.
         return _changes == 0
-            && (sets.Length == 0 || isRemembered)
+            && (sets.Length == 0 ? LostDisks == 0 : isRemembered)
             && !_machines.Any(static one => one.IsBack)
             && sets.SelectMany(static set => new[] { set.Members, set.Leaving })
                 .Where(group => group.Any(voter => voter.Id == machine.Disk?.Id))
@@ -386,7 +389,10 @@ internal sealed class SimMetadata
     private void CheckRecovered(TimeSpan faults)
     {
         TimeSpan last = TimeSpan.FromTicks(_seen.LastOrDefault().Ended);
-        _pump.Require(last > faults + (Recovery / 2), $"nothing answers after the faults; last at {last}");
+        _pump.Require(
+            last > faults + (Recovery / 2),
+            $"nothing answers after the faults; last at {last}: {_lastError}"
+        );
         _pump.Require(_longest.Distinct().Count() == _longest.Length, $"an append was done twice: {Text(_longest)}");
         foreach ((int number, ProposalOutcome outcome) in _outcomes)
         {
