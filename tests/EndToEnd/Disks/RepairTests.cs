@@ -59,7 +59,11 @@ public sealed class RepairTests
                     cluster.Tails
                 )
         );
-        Assert.Contains(cluster.Nodes, static node => node.HasLogged("is repaired, and nothing is missing"));
+        await Eventually.TrueAsync(
+            () => cluster.Nodes.Any(static node => node.HasLogged("is repaired, and nothing is missing")),
+            cluster.Tails,
+            "no node has logged a repair"
+        );
     }
 
     private static Task ForEachKeyAsync(Func<string, int, Task> action) =>

@@ -139,6 +139,32 @@ public sealed class CrowdTests : IAsyncLifetime
         Assert.Equal(("k", other.Version), (Assert.Single(page.Keys).Key, page.Position));
     }
 
+    [Theory]
+    [InlineData(5000, 0)] // more than are checked
+    [InlineData(0, 33_000)] // more than are remembered
+    public async Task A_repeated_listing_shows_a_change_among_many_others(int othersBefore, int othersAfter)
+    {
+        var query = new ListQuery("k", After: null, Limit: 10, IsStrong: true, ListFields.Values);
+        await _node.ListAsync(query);
+
+        await WriteOthersAsync(othersBefore);
+        await _node.WriteAsync(new Write("k", [2]));
+        await WriteOthersAsync(othersAfter);
+
+        Assert.Equal([2], Assert.Single((await _node.ListAsync(query)).Value!.Keys).Value);
+
+        async Task WriteOthersAsync(int count)
+        {
+            foreach (int[] numbers in Enumerable.Range(0, count).Chunk(500))
+            {
+                WriteResult[] results = await Task.WhenAll(
+                    numbers.Select(async number => await _node.WriteAsync(new Write($"other {number}", [1])))
+                );
+                Assert.All(results, static result => Assert.Equal(WriteOutcome.Created, result.Outcome));
+            }
+        }
+    }
+
     [Fact]
     public async Task Repeated_listings_show_each_write_and_each_expiry()
     {
