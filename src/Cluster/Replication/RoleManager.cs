@@ -195,7 +195,7 @@ internal sealed class RoleManager
             _context.Log.InSync(view.Primary.Name, learner.Age, learner.EntriesReceived);
             _context.Events.InSync(learner.EntriesReceived, learner.Age);
         }
-        else if (role == NodeRole.Primary && formerRole is (NodeRole.Secondary or NodeRole.Learner))
+        else if (IsTakeover(former, formerRole, role))
         {
             OnBecamePrimary(former!.Primary, view);
         }
@@ -240,6 +240,10 @@ internal sealed class RoleManager
         ViewEntered?.Invoke();
         DataChanged?.Invoke();
     }
+
+    // A recovery from the witness has events of its own.
+    private static bool IsTakeover(MasterView? former, NodeRole formerRole, NodeRole role) =>
+        role == NodeRole.Primary && formerRole is (NodeRole.Secondary or NodeRole.Learner) && !former!.IsRecovering;
 
     private void OnBecamePrimary(MasterId former, MasterView view)
     {

@@ -41,11 +41,6 @@ export function situationOf(cluster, stats, events = []) {
 
 function describe(cluster, stats, events) {
   const { masters } = cluster;
-  if (masters?.recovering) {
-    const why = sentence(cluster.writesRefusedBecause);
-    return { level: 'bad', title: `Writes wait while ${masters.formerMaster} recovers`, why };
-  }
-
   if (cluster.writesRefused && masters) {
     return { level: 'bad', title: 'Writes are refused', why: sentence(cluster.writesRefusedBecause) };
   }

@@ -144,7 +144,7 @@ public sealed class AvailabilityTests
         "the voters v1, v3 do not answer, so the loss of a would leave no majority of the voters"
     )]
     [InlineData("+", false, null)]
-    [InlineData("+", true, "the only voter runs on the machine of a")]
+    [InlineData("+", true, "the primary a is the only voter; run 'diststore step-down a'")]
     public async Task Without_enough_voters_for_a_failover_writes_continue_with_a_warning(
         string voters,
         bool isPrimaryVoter,

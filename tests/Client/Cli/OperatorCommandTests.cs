@@ -158,18 +158,28 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         );
     }
 
-    [Fact]
-    public async Task Check_shows_a_recovery()
+    [Theory]
+    [InlineData(false, "recovers its writes from the witness c")]
+    [InlineData(true, "cannot recover its writes from the witness c: start a, or force an election")]
+    public async Task Check_shows_a_recovery(bool hasFailed, string state)
     {
         _server.Store.Status = () =>
             Of("a", "b", false, ["a"], Live("b", NodeRole.Learner, 1, 1), Live("c", NodeRole.Cache, 0, 0))
                 .WithWitness("c", former: "b", isRecovering: true)
-                .With(static seen => seen with { InSync = [], HasLiveMasterStore = false, Primary = null });
+                .With(seen =>
+                    seen with
+                    {
+                        InSync = [],
+                        HasLiveMasterStore = false,
+                        Primary = null,
+                        HasFailedReplay = hasFailed,
+                    }
+                );
 
         CliRun run = await CliRun.OfAsync(_server, "check");
 
         Assert.StartsWith(
-            "CRITICAL: writes are refused: the primary a is lost, and b recovers its writes from the witness c;",
+            $"CRITICAL: writes are refused: the primary a is lost, and b {state};",
             run.Output,
             StringComparison.Ordinal
         );

@@ -136,6 +136,44 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [Fact, Trait("Category", "nightly")]
+    public async Task A_witness_that_stops_with_the_registry_is_not_dropped()
+    {
+        await StartAsync();
+        (SiloProcess former, SiloProcess primary, SiloProcess witness) = await BeginRestartAsync(NodeRole.Secondary);
+        await witness.WaitForLogAsync("The registry runs on this node");
+
+        await StopAsync(witness);
+        Assert.True(await primary.Http.PutAsync("alone", "1").OrNothingAsync() is null or { Status: 503 });
+        await HarmDiskAsync(primary, DiskFault.Lost);
+        witness.Start();
+
+        await TakeOverAsync(former, witness);
+        await _load.CheckAsync(former);
+    }
+
+    [Fact, Trait("Category", "nightly")]
+    public async Task A_recovery_without_the_log_says_what_to_do_and_the_primary_can_return()
+    {
+        await StartAsync();
+        (SiloProcess former, SiloProcess primary, SiloProcess witness) = await BeginRestartAsync(NodeRole.Secondary);
+        primary.Kill();
+        witness.Kill();
+        File.Delete(LogOf(witness));
+
+        witness.Start();
+        former.Start();
+        string advice = $"cannot recover its writes from the witness {witness.Name}: start {primary.Name}";
+        await Eventually.TrueAsync(
+            async () => (await witness.Http.FetchAsync("/v1/cluster")).Text.Contains(advice, StringComparison.Ordinal),
+            _cluster.Tails
+        );
+
+        primary.Start();
+        await _load.WaitForProgressAsync();
+        await _load.CheckAsync(primary);
+    }
+
+    [Fact, Trait("Category", "nightly")]
     public async Task A_frozen_primary_that_the_former_master_has_replaced_acknowledges_nothing_and_shows_nothing_old()
     {
         const int Requests = 16; // of each kind
@@ -269,6 +307,8 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
         await TakeOverAsync(former, witness);
 
         await _load.CheckAsync(former);
+        await former.Http.WaitForEventAsync("it has replayed the log of the witness");
+        Assert.DoesNotContain($"{former.Name} took over", (await former.Http.FetchAsync("/v1/events")).Text);
         await _cluster.WaitForTwoMastersAsync(witness, Deadline);
         await Eventually.TrueAsync(() => LogBytesOf(witness) < 100, _cluster.Tails, "the witness keeps its log");
     }
@@ -364,8 +404,9 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
             }
         );
 
-    private long LogBytesOf(SiloProcess witness) =>
-        new FileInfo(Path.Combine(_cluster.DataOf(witness), DataDirectory.WitnessName)).Length;
+    private string LogOf(SiloProcess witness) => Path.Combine(_cluster.DataOf(witness), DataDirectory.WitnessName);
+
+    private long LogBytesOf(SiloProcess witness) => new FileInfo(LogOf(witness)).Length;
 
     private string Describe(SiloProcess witness) =>
         $"a log of {LogBytesOf(witness) / 1e6:F1} MB, and {witness.Process.MemoryMiB("VmRSS")} MiB of resident memory, "

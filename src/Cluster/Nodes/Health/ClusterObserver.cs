@@ -228,6 +228,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
                 IsViewLost = isViewLost,
                 AwaitedMaster = isViewLost ? _awaitedMaster : null,
                 OlderStore = _refusedOlderStore,
+                HasFailedReplay = replies.Any(static reply => reply.Learner?.HasFailedReplay == true),
                 Primary = primaryProblems,
                 Voters = VoterReport.Merge(voters).Voters,
                 HasLostPrimary = isPrimarySilentAgain || isCutOff,
@@ -257,7 +258,9 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
             return context.Transport.Members;
         }
 
-        return view.Partner is { } partner ? [view.Primary.Name, partner.Name] : [view.Primary.Name];
+        // In a recovery, only the former master knows whether its replay has failed.
+        MasterId?[] nodes = [view.Primary, view.Partner, view.IsRecovering ? view.Other : null];
+        return nodes.OfType<MasterId>().Select(static node => node.Name).Distinct();
     }
 
     // Returns the in-sync masters whose stores have not replied, and a master with a restart grace.

@@ -210,7 +210,7 @@ public sealed record Availability(
         // two voters.
         if (silentVoters.Length == 0)
         {
-            return $"the only voter runs on the machine of {primary}";
+            return $"the primary {primary} is the only voter; run 'diststore step-down {primary}'";
         }
 
         return $"{RefusalText.OfSilent(silentVoters)}, so the loss of {primary} would leave no majority of the voters";

@@ -96,6 +96,9 @@ public sealed record ClusterObservation
     /// </summary>
     public OlderStore? OlderStore { get; init; }
 
+    /// <summary>True if the former master has replied that it cannot replay the log of the witness.</summary>
+    public bool HasFailedReplay { get; init; }
+
     /// <summary>The problems that the primary reports; <see langword="null"/> if it did not reply.</summary>
     public PrimaryProblems? Primary { get; init; }
 

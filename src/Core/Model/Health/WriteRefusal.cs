@@ -116,8 +116,10 @@ public static class RefusalText
             WriteRefusal.SplitBrainDetected => SplitBrain,
             WriteRefusal.MastersMissing
             or WriteRefusal.PrimarySilent
-            or WriteRefusal.PrimaryChanging when witness is { IsRecovering: true } =>
-                $"{primary} is lost, and {witness.Former.Name} recovers its writes from {partner}",
+            or WriteRefusal.PrimaryChanging when witness is { IsRecovering: true } => observation.HasFailedReplay
+                ? $"{primary} is lost, and {witness.Former.Name} cannot recover its writes from {partner}: "
+                    + $"start {observation.View!.Primary.Name}, or force an election"
+                : $"{primary} is lost, and {witness.Former.Name} recovers its writes from {partner}",
             WriteRefusal.MastersMissing when witness is not null && observation.DamagedNode is null =>
                 $"no in-sync master is alive ({inSync}): start it, or both {witness.Former.Name} and {partner}",
             WriteRefusal.MastersMissing when observation.DamagedNode is { } node =>
