@@ -61,7 +61,8 @@ internal static class OfflineOperations
         {
             throw new ConfigurationException(
                 "This command finds the voters in the settings of a node, but has found no Cluster:Join. "
-                    + "Name the node's settings file with --config FILE. A node without that list is a cluster of its own."
+                    + "Name the node's settings file with --config FILE. "
+                    + "A node without that list is a cluster of its own."
             );
         }
 

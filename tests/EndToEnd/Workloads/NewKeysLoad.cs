@@ -40,7 +40,7 @@ internal sealed class NewKeysLoad : IAsyncDisposable
     }
 
     /// <summary>
-    /// Writes without pauses while a task runs, and only to the nodes that run. Returns the acknowledged writes per second.
+    /// Writes without pauses while a task runs, and only to running nodes. Returns the acknowledged writes per second.
     /// </summary>
     public async Task<double> MeasureRateAsync(Task during)
     {

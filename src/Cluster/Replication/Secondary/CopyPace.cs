@@ -10,7 +10,7 @@ internal sealed class CopyPace(IWitnessLog log, TimeProvider time, Func<TimeSpan
 {
     private const int RestPerWork = 2;
 
-    // A slower copy makes a longer log. From this size on, the copy has priority, so that it ends before the log is full.
+    // A slower copy makes a longer log. From this size on, the copy has priority, so that the log does not fill.
     private const long MaxLogBytes = WitnessHandler.MaxBytes / 16;
 
     // Far below the time after which the registry replaces a learner that stalls.
