@@ -48,12 +48,7 @@ public sealed partial class RegistryTests
     [Fact]
     public async Task A_witness_that_restarts_keeps_its_role_and_one_that_fails_again_loses_it()
     {
-        _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
-        FakeNode c = AddVoter("c");
-        c.IsEligible = false;
-        await RoundAsync();
-        _nodes.Remove("b");
-        await RoundAsync();
+        FakeNode c = await MakeWitnessAsync();
         MasterView view = _nodes.View!;
 
         _nodes.Remove("c");
@@ -73,12 +68,7 @@ public sealed partial class RegistryTests
     [InlineData(true)]
     public async Task A_new_registry_keeps_a_witness_that_stops_or_restarts(bool isBack)
     {
-        _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
-        FakeNode c = AddVoter("c");
-        c.IsEligible = false;
-        await RoundAsync();
-        _nodes.Remove("b");
-        await RoundAsync();
+        FakeNode c = await MakeWitnessAsync();
         MasterView view = _nodes.View!;
         _nodes.Remove("c");
         FakeNode expected = isBack ? AddVoter("c", store: c.Id.StoreId) : c;
@@ -96,6 +86,18 @@ public sealed partial class RegistryTests
         _nodes["b"].IsLeaving = true;
 
         Assert.Equal(view, await _registry.LeaveAsync(view.Epoch, view.Other!, stops: true));
+    }
+
+    // Loses the secondary b, and returns the witness c.
+    private async Task<FakeNode> MakeWitnessAsync()
+    {
+        _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
+        FakeNode c = AddVoter("c");
+        c.IsEligible = false;
+        await RoundAsync();
+        _nodes.Remove("b");
+        await RoundAsync();
+        return c;
     }
 
     private FakeNode AddVoter(string name, long keys = 0, Guid? store = null)
