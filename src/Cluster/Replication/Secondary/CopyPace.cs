@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Stores;
 
 namespace Diststore.Cluster.Replication.Secondary;
@@ -26,7 +27,7 @@ internal sealed class CopyPace(IWitnessLog log, TimeProvider time, Func<TimeSpan
         if (logBytes > _logBytes && logBytes < MaxLogBytes)
         {
             TimeSpan rest = RestPerWork * time.GetElapsedTime(_pageBeganAt);
-            await delay(rest < MaxRest ? rest : MaxRest);
+            await delay(rest.AtMost(MaxRest));
         }
 
         _pageBeganAt = time.GetTimestamp();
