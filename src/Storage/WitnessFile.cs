@@ -86,7 +86,13 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
         // Opened each time, so that a deleted file fails. With an open handle, its batches would go nowhere.
         using SafeFileHandle file = File.OpenHandle(_path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
         WitnessLogState state = _state.Id == id ? _state : new WitnessLogState(id);
-        RandomAccess.Write(file, HeaderOf(state), fileOffset: 0);
+
+        // A new log needs its id on disk. Without a batch, the header is the write that proves the disk.
+        if (_state.Id != id || batch is null)
+        {
+            RandomAccess.Write(file, HeaderOf(state), fileOffset: 0);
+        }
+
         if (batch is not null)
         {
             ReadOnlySpan<byte> row = RowFormat.BuildPendingRow(new RowWriter(), batch).Written;
