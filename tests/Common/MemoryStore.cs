@@ -85,7 +85,7 @@ public sealed class MemoryStore : IStore
     public IQuarantine Quarantine { get; } = new NoQuarantine();
 
     /// <inheritdoc/>
-    public long? RecentFreeBytes => null;
+    public long? RecentFreeBytes { get; set; }
 
     /// <inheritdoc/>
     public DiskSpace RecentSpace { get; set; } = DiskSpace.Enough;

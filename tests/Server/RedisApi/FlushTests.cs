@@ -94,6 +94,29 @@ public sealed class FlushTests
         Assert.False(Assert.Single(large).IsOverLimit);
     }
 
+    [Theory]
+    [InlineData(1 << 20, 2)]
+    [InlineData(2 << 20, 0)]
+    public async Task A_flush_goes_by_pages_if_the_disk_has_no_room_for_one_step(int freeBytes, int expectedPages)
+    {
+        int pages = 0;
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
+        {
+            OnWrite = async request =>
+            {
+                pages += request.Pipelines[0][0] is DeleteKeys ? 1 : 0;
+                return await node.WriteAsync(request);
+            },
+        });
+        await FillAsync(server.Node, "redis/1/", 0, 2 * Page);
+        server.Stored.RecentFreeBytes = freeBytes;
+        using Wire client = await server.ConnectAsync();
+
+        Assert.Equal(["+OK", "+OK", ":0"], await client.SendAsync("SELECT 1", "FLUSHDB", "DBSIZE"));
+
+        Assert.Equal(expectedPages, pages);
+    }
+
     [Fact]
     public async Task A_flush_by_pages_spares_later_writes()
     {

@@ -1,7 +1,9 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
 using Diststore.Simulation.Harness;
+using Diststore.Tests.Common.Redis;
 using Xunit.Abstractions;
 
 namespace Diststore.Simulation.Scenarios;
@@ -163,6 +165,32 @@ public sealed class LowDiskTests(ITestOutputHelper output)
 
         Assert.Equal([_primary, _secondary], _cluster.Masters);
         RequireSameRoles(ResumeLimit);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void A_large_command_runs_only_if_both_disks_have_room_for_it(int smallMaster)
+    {
+        Start(new SimOptions { Nodes = 3, HasLargeCommands = true });
+        Command set = TestCommands.Parse($"SET large {new string('x', (int)(10 * Reserve))}");
+
+        Assert.EndsWith("a master's free disk space", SetWithRoom(30 * Reserve), StringComparison.Ordinal);
+        Assert.Equal("+OK", SetWithRoom(50 * Reserve));
+
+        string SetWithRoom(long freeBytes)
+        {
+            _cluster.Masters[smallMaster].Drive.RoomBytes = _dataBytes + freeBytes;
+            WriteTwice();
+            _cluster.RunFor(Second);
+            var request = new CommandRequest(
+                [
+                    [set],
+                ],
+                IsLarge: true
+            );
+            return _cluster.Call(_primary, node => node.WriteAsync(request)).Pipelines![0].Results[0].Text();
+        }
     }
 
     private void Start(SimOptions options)

@@ -235,7 +235,8 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         roleManager.Scrubber.Compare(digest, state);
     }
 
-    private ReplicateReply Accept(LogPosition persisted) => new(persisted, IsDiskLow: context.IsDiskLow);
+    private ReplicateReply Accept(LogPosition persisted) =>
+        new(persisted, IsDiskLow: context.IsDiskLow, FreeBytes: context.Store.RecentFreeBytes);
 
     private ReplicateReply Refuse() => new(Persisted: null, roleManager.Views.Newest);
 }

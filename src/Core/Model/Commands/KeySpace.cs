@@ -100,6 +100,12 @@ public sealed class KeySpace
     /// <summary>The limit that keeps the stored data from growing: the quota, or the reserve of a disk.</summary>
     public WriteRefusal GrowthRefusal { get; internal init; }
 
+    /// <summary>
+    /// The written bytes that the disks of the masters have room for. It limits a large command, because the reserve of
+    /// a disk is only meant for normal batches.
+    /// </summary>
+    public long DiskRoomBytes { get; internal init; } = long.MaxValue;
+
     /// <summary>True if writes that store more must be refused.</summary>
     public bool IsStoreFull => GrowthRefusal != WriteRefusal.None;
 
@@ -631,6 +637,11 @@ public sealed class KeySpace
         if (_writtenBytes > Math.Max(Limits.WrittenBytes, 2 * MaxValueBytes))
         {
             throw new WorkLimitException($"it writes more than {Limits.WrittenBytes >> 20} MiB", LimitKind.Bytes);
+        }
+
+        if (Limits.IsLarge && _writtenBytes > DiskRoomBytes)
+        {
+            throw new WorkLimitException("it writes more than a quarter of a master's free disk space");
         }
     }
 

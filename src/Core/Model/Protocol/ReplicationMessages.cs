@@ -91,11 +91,13 @@ public sealed record ReplicateRequest(
 /// </param>
 /// <param name="View">The newest view that the other master knows, if that master refuses.</param>
 /// <param name="IsDiskLow">True if the free space of the other master's disk is below its reserve.</param>
+/// <param name="FreeBytes">That free space; <see langword="null"/> if it is unknown.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicatereply")]
 public sealed record ReplicateReply(
     [property: Id(0)] LogPosition? Persisted,
     [property: Id(1)] MasterView? View = null,
-    [property: Id(2)] bool IsDiskLow = false
+    [property: Id(2)] bool IsDiskLow = false,
+    [property: Id(3)] long? FreeBytes = null
 );
 
 /// <summary>

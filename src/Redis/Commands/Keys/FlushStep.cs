@@ -53,7 +53,8 @@ internal sealed record FlushStep(
         long count = Database is { } one
             ? keys.CountStoredKeys(one)
             : Enumerable.Range(0, Databases.Count).Sum(keys.CountStoredKeys);
-        CommandContext.Require(!keys.Limits.IsLarge || count * TombstoneBytes <= keys.Limits.WrittenBytes, TooLarge);
+        long maxBytes = Math.Min(keys.DiskRoomBytes, keys.Limits.IsLarge ? keys.Limits.WrittenBytes : long.MaxValue);
+        CommandContext.Require(count * TombstoneBytes <= maxBytes, TooLarge);
         try
         {
             DeleteAll(keys);

@@ -86,6 +86,10 @@ internal sealed class BatchEvaluator(
         }
     }
 
+    // A secondary writes a batch twice, as pending and as applied, and each copy goes to RocksDB's log and to a file.
+    private long DiskRoomBytes =>
+        Math.Min(context.Store.RecentFreeBytes ?? long.MaxValue, otherMaster.FreeBytes ?? long.MaxValue) / 4;
+
     /// <summary>Loads <see cref="EventFlags"/>. Call it when the batches of earlier primaries are applied.</summary>
     public async ValueTask StartAsync()
     {
@@ -142,6 +146,7 @@ internal sealed class BatchEvaluator(
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
             Timeline = view.Timeline,
             GrowthRefusal = usage.GrowthRefusal,
+            DiskRoomBytes = DiskRoomBytes,
             IsBacklogFull = broker.IsFull(),
             Subscriptions = needsCommandThread ? broker.ListSubscriptions() : [],
             EventFlags = EventFlags,

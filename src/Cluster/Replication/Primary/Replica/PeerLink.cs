@@ -50,6 +50,9 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     /// <summary>True if the other master has last reported that its disk is below its reserve.</summary>
     public bool IsDiskLow { get; private set; }
 
+    /// <summary>The free disk space that the other master has last reported; null if it is unknown.</summary>
+    public long? FreeBytes { get; private set; }
+
     /// <summary>
     /// Starts to send batches after <paramref name="sequence"/>. The logs of both masters are equal through that
     /// sequence.
@@ -118,6 +121,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         {
             CommitKnownToPeer = request.Commit.Sequence;
             IsDiskLow = reply.IsDiskLow;
+            FreeBytes = reply.FreeBytes;
             AcknowledgedSequence = Math.Max(AcknowledgedSequence, persisted.Sequence);
             AcceptedAsOf = sentAt;
             owner.OnProgress();

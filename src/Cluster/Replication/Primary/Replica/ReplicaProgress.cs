@@ -79,6 +79,9 @@ internal sealed class ReplicaProgress(
     /// <inheritdoc cref="PeerLink.IsDiskLow"/>
     public bool IsDiskLow => _link?.IsDiskLow == true;
 
+    /// <inheritdoc cref="PeerLink.FreeBytes"/>
+    public long? FreeBytes => _link?.FreeBytes;
+
     /// <summary>True if the synchronous replica may not have applied the last committed batch yet.</summary>
     public bool IsApplying => _link?.CommitKnownToPeer < context.State.Applied.Sequence;
 
