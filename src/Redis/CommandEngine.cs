@@ -156,7 +156,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
 
     // The primary chooses a command's thread by its flags, so these must be those of its spec.
     private static bool Matches(ClientCommand command, DataCommandSpec spec) =>
-        command.Flags.HasFlag(spec.FlagsFor(command.Keys))
+        command.Flags.HasFlag(spec.RequiredFlagsFor(command.Keys))
         && spec.Keys.CountIn(command.Arguments) == command.Keys.Length;
 
     // Checks the flags and keys again, because an older node passes on a command for which it has no spec.

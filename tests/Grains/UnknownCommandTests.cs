@@ -116,6 +116,15 @@ public sealed class UnknownCommandTests : IAsyncLifetime
         Assert.Empty(await _server.KeysAsync());
     }
 
+    [Fact]
+    public async Task The_primary_does_not_require_a_flag_that_only_the_sender_reads()
+    {
+        using Wire client = await _server.ConnectAsync();
+        _forge = static command => command with { Flags = command.Flags & ~CommandFlags.ShortReply };
+
+        Assert.Equal(":1", await client.AskAsync("RPUSH list a"));
+    }
+
     private static ClientCommand Rename(ClientCommand command) =>
         command.Arguments.Any(static argument => argument.AsSpan().SequenceEqual("new"u8))
             ? command with

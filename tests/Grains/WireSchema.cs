@@ -3,6 +3,7 @@ using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Contracts;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis;
+using Diststore.Redis.Commands;
 using Diststore.Storage.Backups;
 using Diststore.Storage.Rows;
 using Microsoft.Extensions.DependencyInjection;
@@ -12,7 +13,7 @@ namespace Diststore.Grains.Tests;
 
 /// <summary>
 /// The schema that nodes and gateways of different releases must share, one item per line: members of serialized
-/// types, calls, and the formats of hand-written codecs.
+/// types, calls, the flags of Redis commands, and the formats of hand-written codecs.
 /// </summary>
 internal static class WireSchema
 {
@@ -51,6 +52,7 @@ internal static class WireSchema
             ),
             .. used.SelectMany(Parts).Where(static type => type.IsEnum).SelectMany(ValuesOf),
             .. calls.SelectMany(Calls),
+            .. FlagsOf(DataCommands.Table, "command"),
             .. Formats(),
         ];
         return [.. all.Distinct().Order(StringComparer.Ordinal)];
@@ -100,6 +102,14 @@ internal static class WireSchema
         Enum.GetValuesAsUnderlyingType(type)
             .Cast<object>()
             .Select(value => $"value {Name(type)} {value}: {Enum.GetName(type, value)}");
+
+    // The primary refuses a command whose sender has given it fewer flags.
+    private static IEnumerable<string> FlagsOf(CommandTable table, string prefix) =>
+        table.All.SelectMany(spec =>
+            spec is DataCommandSpec data
+                ? [$"{prefix} {spec.Name}: flags {data.RequiredFlagsFor([]):D}"]
+                : FlagsOf(spec.Subcommands!, $"{prefix} {spec.Name}")
+        );
 
     private static IEnumerable<string> Formats()
     {

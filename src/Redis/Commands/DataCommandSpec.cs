@@ -19,8 +19,11 @@ internal enum CommandFlags
     /// <summary>It can store more data, so it is refused at the quota (Redis: <c>denyoom</c>).</summary>
     Grows = 4,
 
-    /// <summary>It reads a value, and its reply can be much shorter. So a strong read runs at the primary.</summary>
-    ReadsPart = 8 | ReadsValues,
+    /// <summary>Its reply can be much shorter than its values. Only the sender needs to know that.</summary>
+    ShortReply = 8,
+
+    /// <summary>It reads a part of a value. So a strong read runs at the primary.</summary>
+    ReadsPart = ShortReply | ReadsValues,
 
     /// <summary>It can take long, read pages or use random numbers.</summary>
     Slow = 16,
@@ -87,9 +90,10 @@ internal sealed record DataCommandSpec(
 
     public bool Has(CommandFlags flags) => (Flags & flags) == flags;
 
-    /// <summary>Returns the flags that a command with these keys needs.</summary>
-    public CommandFlags FlagsFor(string[] keys) =>
-        IsQueryWithOneKey && keys.Length == 1 ? Flags & ~(CommandFlags.Write | CommandFlags.Grows) : Flags;
+    /// <summary>
+    /// Returns the flags that the primary requires of a command with these keys. They are part of the protocol.
+    /// </summary>
+    public CommandFlags RequiredFlagsFor(string[] keys) => FlagsFor(keys) & ~CommandFlags.ShortReply;
 
     /// <summary>Returns the command for the primary.</summary>
     public ClientCommand ToCommand(
@@ -137,4 +141,7 @@ internal sealed record DataCommandSpec(
 
         return null;
     }
+
+    private CommandFlags FlagsFor(string[] keys) =>
+        IsQueryWithOneKey && keys.Length == 1 ? Flags & ~(CommandFlags.Write | CommandFlags.Grows) : Flags;
 }
