@@ -149,7 +149,12 @@ internal sealed class LimpScenario
     private string? FindWarning()
     {
         ClusterStatus status = _cluster.Call(_healthy, static node => node.Admin.GetStatusAsync());
-        return status.Warnings?.SingleOrDefault(static warning => warning.Contains("limps", StringComparison.Ordinal));
+        string[] warnings =
+        [
+            .. (status.Warnings ?? []).Where(static text => text.Contains("limps", StringComparison.Ordinal)),
+        ];
+        _pump.Require(warnings.Length <= 1, "both masters are reported");
+        return warnings.SingleOrDefault();
     }
 
     private void PauseRepeatedly(TimeSpan pause, TimeSpan period)
