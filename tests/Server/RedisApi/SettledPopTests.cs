@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Runtime.InteropServices;
 using Diststore.RedisApi;
 using Diststore.Server.Calls;
 using Diststore.Server.Connections;
@@ -63,7 +62,7 @@ public sealed class SettledPopTests : IAsyncLifetime
     [InlineData("a FIN", "[a]")]
     public async Task A_reset_acknowledges_only_a_prompt_reply(string before, string left)
     {
-        Needs.Linux("socket filters");
+        Needs.Linux("IP_MINTTL");
         using TcpClient socket = await ConnectAsync();
         using var worker = new Wire(socket);
         await worker.WriteAsync(Wire.Encode("BLPOP k 0"));
@@ -176,16 +175,11 @@ public sealed class SettledPopTests : IAsyncLifetime
         Assert.Equal("[job]", await _other.AskAsync("LRANGE s 0 -1"));
     }
 
-    // The socket then acknowledges nothing. The filter is one instruction of classic BPF: "return 0".
+    // The socket then acknowledges nothing, because packets arrive with a lower TTL. A socket filter would need root.
     private static void DropIncomingPackets(Socket socket)
     {
-        const int SolSocket = 1;
-        const int AttachFilter = 26;
-        byte[] filter = GC.AllocateArray<byte>(8, pinned: true);
-        filter[0] = 6;
-        nint[] program = [1, Marshal.UnsafeAddrOfPinnedArrayElement(filter, 0)];
-        socket.SetRawSocketOption(SolSocket, AttachFilter, MemoryMarshal.AsBytes(program.AsSpan()));
-        GC.KeepAlive(filter);
+        const int MinTtlOption = 21;
+        socket.SetRawSocketOption((int)SocketOptionLevel.IP, MinTtlOption, BitConverter.GetBytes(255));
     }
 
     private async Task<TcpClient> ConnectAsync()
