@@ -95,9 +95,14 @@ public sealed class FlushTests
     }
 
     [Theory]
-    [InlineData(1 << 20, 2)]
-    [InlineData(2 << 20, 0)]
-    public async Task A_flush_goes_by_pages_if_the_disk_has_no_room_for_one_step(int freeBytes, int expectedPages)
+    [InlineData(1 << 20, 0, 2)]
+    [InlineData(2 << 20, 0, 0)]
+    [InlineData(2 << 20, 500, 3)]
+    public async Task A_flush_goes_by_pages_if_the_disk_has_no_room_for_one_step(
+        int freeBytes,
+        int keyPadding,
+        int expectedPages
+    )
     {
         int pages = 0;
         await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
@@ -108,7 +113,7 @@ public sealed class FlushTests
                 return await node.WriteAsync(request);
             },
         });
-        await FillAsync(server.Node, "redis/1/", 0, 2 * Page);
+        await FillAsync(server.Node, "redis/1/" + new string('k', keyPadding), 0, 2 * Page);
         server.Stored.RecentFreeBytes = freeBytes;
         using Wire client = await server.ConnectAsync();
 

@@ -175,13 +175,16 @@ public sealed class LowDiskTests(ITestOutputHelper output)
         Start(new SimOptions { Nodes = 3, HasLargeCommands = true });
         Command set = TestCommands.Parse($"SET large {new string('x', (int)(10 * Reserve))}");
 
-        Assert.EndsWith("a master's free disk space", SetWithRoom(30 * Reserve), StringComparison.Ordinal);
-        Assert.Equal("+OK", SetWithRoom(50 * Reserve));
+        SimNode small = _cluster.Masters[smallMaster];
+        small.Drive.RoomBytes = _dataBytes + (30 * Reserve);
+        WriteTwice();
+        Assert.EndsWith("a master's free disk space", SetLarge(), StringComparison.Ordinal);
 
-        string SetWithRoom(long freeBytes)
+        small.Drive.RoomBytes = _dataBytes + (50 * Reserve);
+        Assert.Equal("+OK", SetLarge());
+
+        string SetLarge()
         {
-            _cluster.Masters[smallMaster].Drive.RoomBytes = _dataBytes + freeBytes;
-            WriteTwice();
             _cluster.RunFor(Second);
             var request = new CommandRequest(
                 [

@@ -26,6 +26,12 @@ public sealed record CommandLimits(
     bool IsLarge = false
 )
 {
+    /// <summary>
+    /// The free disk space that a master needs for each written byte. A secondary writes a batch twice, as pending and
+    /// as applied, and each copy goes to RocksDB's log and to a file.
+    /// </summary>
+    public const int DiskBytesPerWrittenByte = 4;
+
     /// <summary>A command is stuck if it makes no progress for this much longer than its time limit.</summary>
     public static readonly TimeSpan StuckMargin = TimeSpan.FromSeconds(10);
 

@@ -106,6 +106,9 @@ public sealed class KeySpace
     /// </summary>
     public long DiskRoomBytes { get; internal init; } = long.MaxValue;
 
+    /// <summary>True while the current command has written no more than <see cref="DiskRoomBytes"/>.</summary>
+    public bool FitsOnDisk => _writtenBytes <= DiskRoomBytes;
+
     /// <summary>True if writes that store more must be refused.</summary>
     public bool IsStoreFull => GrowthRefusal != WriteRefusal.None;
 
@@ -639,7 +642,7 @@ public sealed class KeySpace
             throw new WorkLimitException($"it writes more than {Limits.WrittenBytes >> 20} MiB", LimitKind.Bytes);
         }
 
-        if (Limits.IsLarge && _writtenBytes > DiskRoomBytes)
+        if (Limits.IsLarge && !FitsOnDisk)
         {
             throw new WorkLimitException("it writes more than a quarter of a master's free disk space");
         }

@@ -90,6 +90,7 @@ internal sealed record FlushStep(
                 keys.Delete(header.Key);
             }
 
+            CommandContext.Require(keys.FitsOnDisk, TooLarge);
             after = Databases.SkipOtherDatabases(Database, page.Next);
         }
     }

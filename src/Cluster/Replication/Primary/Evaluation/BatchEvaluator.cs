@@ -86,9 +86,9 @@ internal sealed class BatchEvaluator(
         }
     }
 
-    // A secondary writes a batch twice, as pending and as applied, and each copy goes to RocksDB's log and to a file.
     private long DiskRoomBytes =>
-        Math.Min(context.Store.RecentFreeBytes ?? long.MaxValue, otherMaster.FreeBytes ?? long.MaxValue) / 4;
+        Math.Min(context.Store.RecentFreeBytes ?? long.MaxValue, otherMaster.FreeBytes ?? long.MaxValue)
+        / CommandLimits.DiskBytesPerWrittenByte;
 
     /// <summary>Loads <see cref="EventFlags"/>. Call it when the batches of earlier primaries are applied.</summary>
     public async ValueTask StartAsync()

@@ -1,6 +1,7 @@
 using Diststore.Cluster.Context;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -18,7 +19,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     // time, the committed position is sent in a message of its own.
     private static readonly TimeSpan CommitNoticeDelay = TimeSpan.FromMilliseconds(5);
 
-    // Only a reply shows that the other master's disk has room again. While the disk is low, writes are refused, so
+    // Only a reply shows that the other master's disk has room again. While it lacks room, writes are refused, so
     // there may be no batch to reply to. The link then repeats the committed position at this interval.
     private static readonly TimeSpan LowDiskPeriod = TimeSpan.FromMilliseconds(250);
 
@@ -53,6 +54,9 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     /// <summary>The free disk space that the other master has last reported; null if it is unknown.</summary>
     public long? FreeBytes { get; private set; }
 
+    private bool LacksRoom =>
+        IsDiskLow || FreeBytes / CommandLimits.DiskBytesPerWrittenByte < context.Settings.LargeLimits?.WrittenBytes;
+
     /// <summary>
     /// Starts to send batches after <paramref name="sequence"/>. The logs of both masters are equal through that
     /// sequence.
@@ -81,7 +85,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             {
                 await SendAsync(batch);
             }
-            else if (isCommitKnown && !IsDiskLow)
+            else if (isCommitKnown && !LacksRoom)
             {
                 await _changed.WaitAsync();
             }
