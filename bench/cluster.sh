@@ -132,7 +132,7 @@ publish() {
 # program FOLDER ASSEMBLY: prints the path of the published program, or else of the built one.
 program() {
   local published=$work/published/$1/$2.dll
-  if [[ -e $published ]]; then echo "$published"; else echo "$(folder_of "$1")/bin/Release/net10.0/$2.dll"; fi
+  if [[ -e $published ]]; then echo "$published"; else echo "$(folder_of "$1")/bin/Release/net11.0/$2.dll"; fi
 }
 
 # start NAME COMMAND...: runs a command in the background, with its output in NAME.log.

@@ -4,8 +4,8 @@
 #
 # COMMIT is optional, and becomes a part of the programs' version. The other arguments replace the base images, for
 # example with those of a mirror.
-ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0
-ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0
+ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:11.0
+ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:11.0
 
 # Keeps only the project files, so that the restore stays in Docker's cache when other sources change.
 FROM ${SDK_IMAGE} AS projects

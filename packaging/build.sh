@@ -78,7 +78,7 @@ ask() {
   if [[ $arch == "$machine" ]]; then
     "$lib/$1" "${@:2}"
   else
-    dotnet "$root/src/${assembly%/*}/bin/Release/net10.0/${assembly#*/}.dll" "${@:2}"
+    dotnet "$root/src/${assembly%/*}/bin/Release/net11.0/${assembly#*/}.dll" "${@:2}"
   fi
 }
 if [[ $arch != "$machine" && -z ${PACKAGE_NO_BUILD:-} ]]; then

@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 100
     # Debian 12 with Node.js and git. The script installs Debian's packages, and needs root for mounts and namespaces.
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --privileged --init --volume /tmp
     steps:
       - uses: actions/checkout@v6

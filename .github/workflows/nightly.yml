@@ -19,7 +19,7 @@ jobs:
         part: [lint, newcomer, processes, membership, operations, runbooks, faults, failovers, redis, jobs, mutations, seeds-1, seeds-2, seeds-3, seeds-4, fuzz, volume-1, volume-2, package, containers]
     # As in ci.yml. Overlay mounts need the volumes, because the container's root is an overlay itself.
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --privileged --init --volume /tmp --volume /var/lib/docker
     steps:
       - uses: actions/checkout@v6

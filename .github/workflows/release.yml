@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: 60
     # As in ci.yml.
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --privileged --init --volume /tmp
     steps:
       - uses: actions/checkout@v6

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Http.Json;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;

@@ -59,7 +59,7 @@ internal static class Programs
             Environment.GetEnvironmentVariable("DISTSTORE_PROGRAMS") is { } published
             && Directory.Exists(Path.Combine(published, project))
                 ? Path.Combine(published, project)
-                : Path.Combine(Root(), project, "bin", Configuration, "net10.0"),
+                : Path.Combine(Root(), project, "bin", Configuration, "net11.0"),
             assembly + ".dll"
         );
 

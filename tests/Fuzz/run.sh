@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
 minutes=60
 if [[ ${1:-} =~ ^[1-9][0-9]*$ ]]; then minutes=$1; shift; fi
-built=tests/Fuzz/bin/Release/net10.0
+built=tests/Fuzz/bin/Release/net11.0
 results=artifacts/fuzz
 instrumented=$(mktemp -d "${TMPDIR:-/tmp}/diststore-fuzz.XXXXXX")
 trap 'rm -rf "$instrumented"' EXIT

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Net.Http.Json;
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;

@@ -83,7 +83,7 @@ public sealed class PatchedCopy : IAsyncLifetime
                 "-p:GenerateDocumentationFile=false",
             ]
         );
-        string built = _folder["tests/Simulation/bin/Release/net10.0/Diststore.Simulation.dll"];
+        string built = _folder["tests/Simulation/bin/Release/net11.0/Diststore.Simulation.dll"];
         var context = new CopyContext(built);
         _search = context
             .LoadFromAssemblyPath(built)

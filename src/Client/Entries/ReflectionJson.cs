@@ -18,6 +18,6 @@ internal static class ReflectionJson
 
         // JsonSerializer does the same. Otherwise GetTypeInfo would refuse options without a resolver.
         options.MakeReadOnly(populateMissingResolver: true);
-        return (JsonTypeInfo<T>)options.GetTypeInfo(typeof(T));
+        return options.GetTypeInfo<T>();
     }
 }

@@ -8,7 +8,7 @@ internal static class Repository
     /// <summary>
     /// The folder of the program <c>diststore</c>. The output folder of the tests lacks some of its files.
     /// </summary>
-    public static string ProgramFolder => Path.Combine(Root, "src/Cli/bin", Configuration, "net10.0");
+    public static string ProgramFolder => Path.Combine(Root, "src/Cli/bin", Configuration, "net11.0");
 
     private static string Configuration => new DirectoryInfo(AppContext.BaseDirectory).Parent!.Name;
 

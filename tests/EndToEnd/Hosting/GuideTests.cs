@@ -38,9 +38,9 @@ public sealed partial class GuideTests(GuideTests.NodePackages packages)
             .Where(static block => block.Language == "bash")
             .Select(static block => block.Text);
         string script = string.Concat(blocks)
-            .Replace("src/Silo/bin/Release/net10.0/Diststore.Silo.dll", Programs.Silo[1], StringComparison.Ordinal)
+            .Replace("src/Silo/bin/Release/net11.0/Diststore.Silo.dll", Programs.Silo[1], StringComparison.Ordinal)
             .Replace(
-                "src/Gateway/bin/Release/net10.0/Diststore.Gateway.dll",
+                "src/Gateway/bin/Release/net11.0/Diststore.Gateway.dll",
                 Programs.Gateway[1],
                 StringComparison.Ordinal
             );

@@ -110,7 +110,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     [SkippableTheory, Trait("Category", "long")]
     [InlineData(
         "cache",
-        "binary: True Hash \nempty: 0 True\nsliding: True grüße\ncache10: absexp=-1 data=grüße sldexp=18000000000\nremoved: True"
+        "binary: True Hash \nempty: 0 True\nsliding: True grüße\ncache11: absexp=-1 data=grüße sldexp=18000000000\nremoved: True"
     )]
     [InlineData("session", "new: 0 0\nstored: 1 2 3")]
     [InlineData("hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]

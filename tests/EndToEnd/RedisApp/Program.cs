@@ -14,7 +14,7 @@ builder.Services.AddSession();
 
 // Instances with the same working directory accept each other's cookies.
 builder.Services.AddDataProtection().SetApplicationName("test").PersistKeysToFileSystem(new DirectoryInfo("keys"));
-#if CACHE10
+#if CACHE11
 Peer.AddServices(builder.Services, redis);
 builder.Services.AddOutputCache();
 builder.Services.AddStackExchangeRedisOutputCache(options => options.ConfigurationOptions = redis);
@@ -28,7 +28,7 @@ await (
         "session" => Scenarios.SessionAsync(app),
         "lock" => Scenarios.LockAsync(app),
         "serve" => Site.ServeAsync(app, redis),
-#if CACHE10
+#if CACHE11
         "output" => OutputCacheScenario.RunAsync(app),
         "orleans" => OrleansScenario.RunAsync(redis, int.Parse(args[2], provider: null)),
         "hangfire" => HangfireScenario.RunAsync(redis),

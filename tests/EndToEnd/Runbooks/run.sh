@@ -40,7 +40,7 @@ make_package() {
   local debian=$root/packaging/debian stage=$work/stage project lib
   lib=$stage/usr/lib/diststore
   mkdir -p "$lib" "$stage"/{DEBIAN,usr/bin,etc/init.d}
-  for project in Cli Gateway Silo; do cp -r "$root/src/$project/bin/$build/net10.0/." "$lib"; done
+  for project in Cli Gateway Silo; do cp -r "$root/src/$project/bin/$build/net11.0/." "$lib"; done
   mv "$lib/Diststore.Silo" "$lib/diststored"
   mv "$lib/Diststore.Gateway" "$lib/diststore-gateway"
   install -m 755 "$root/docker/healthy.sh" "$lib/healthy"

@@ -305,7 +305,7 @@ internal sealed class StatusReporter(
         // With evictable databases, a nearly full quota is the normal state.
         long quota = context.ClusterSettings.DataMaxBytes;
         bool isNearlyFull = quota > 0 && context.State.LiveBytes > QuotaShareForWarning * quota;
-        if (isNearlyFull && roleManager.Role == NodeRole.Primary && !context.ClusterSettings.EvictableDatabases.Any())
+        if (isNearlyFull && roleManager.Role == NodeRole.Primary && context.ClusterSettings.EvictableDatabases is [])
         {
             warnings.Add(
                 $"{100 * context.State.LiveBytes / quota} % of Data:MaxBytes are in use; delete keys, or raise it"
