@@ -118,10 +118,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         using SmallDisk second = SmallDisk.Mount("64m");
         int port = Ports.Free(1, [IPAddress.Any])[0];
         await using ProcessCluster cluster = await StartAsync(2, [first, second], $"Redis:Port={port}");
-        await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
-        await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
-        using Wire client = await Wire.ConnectAsync(port, cluster[1].Address);
-        await client.AskAsync("SELECT 1");
+        using Wire client = await ConnectToCacheAsync(cluster, port);
 
         int stored = await FillCacheAsync(client, valueBytes);
         Assert.Equal("+OK", await client.AskAsync("FLUSHDB"));
@@ -137,6 +134,21 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
             Deadline,
             cluster.Tails
         );
+        Assert.DoesNotContain(cluster.Nodes, static node => node.HasLogged("No space left"));
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task The_reserve_has_room_for_a_flush_of_long_keys()
+    {
+        using SmallDisk first = SmallDisk.Mount("1g");
+        using SmallDisk second = SmallDisk.Mount("1g");
+        int port = Ports.Free(1, [IPAddress.Any])[0];
+        await using ProcessCluster cluster = await StartAsync(2, [first, second], $"Redis:Port={port}");
+        using Wire client = await ConnectToCacheAsync(cluster, port);
+        await FillCacheAsync(client, valueBytes: 10, keyBytes: 8000);
+
+        Assert.Equal(["+OK", ":0"], await client.SendAsync("FLUSHDB", "DBSIZE"));
+
         Assert.DoesNotContain(cluster.Nodes, static node => node.HasLogged("No space left"));
     }
 
@@ -223,14 +235,16 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         );
 
     // Stores new keys until the first error, which must be the refusal at the reserve. Returns their number.
-    private static async Task<int> FillCacheAsync(Wire client, int valueBytes)
+    private static async Task<int> FillCacheAsync(Wire client, int valueBytes, int keyBytes = 32)
     {
-        int keysPerPipeline = Math.Max(1, 100_000 / valueBytes);
+        int keysPerPipeline = Math.Max(1, 100_000 / (keyBytes + valueBytes));
         for (int stored = 0; ; stored += keysPerPipeline)
         {
             IEnumerable<string> commands = Enumerable
                 .Range(0, keysPerPipeline)
-                .Select(_ => $"SET {Guid.NewGuid():N} {RandomNumberGenerator.GetHexString(valueBytes)}");
+                .Select(_ =>
+                    $"SET {RandomNumberGenerator.GetHexString(keyBytes)} {RandomNumberGenerator.GetHexString(valueBytes)}"
+                );
             string[] replies = await client.SendAsync(commands);
             if (Array.Find(replies, static reply => reply != "+OK") is { } error)
             {
@@ -238,5 +252,14 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
                 return stored;
             }
         }
+    }
+
+    private static async Task<Wire> ConnectToCacheAsync(ProcessCluster cluster, int port)
+    {
+        await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
+        await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
+        Wire client = await Wire.ConnectAsync(port, cluster[1].Address);
+        await client.AskAsync("SELECT 1");
+        return client;
     }
 }
