@@ -55,7 +55,8 @@ say() { echo "$@" >&2; }
 
 if [[ -n ${BENCH_COMPARE:-} ]]; then
   mkdir "$work/source"
-  git -C "$root" archive "$BENCH_COMPARE" | tar -x -C "$work/source"
+  git -C "$root" archive "$BENCH_COMPARE" | tar -x -C "$work/source" --exclude=global.json
+  export DOTNET_ROLL_FORWARD=Major # the commit may be for an older .NET
   for ((turn = 1; turn <= ${BENCH_TURNS:-2}; turn++)); do
     printf '\n### %s, turn %d\n' "$BENCH_COMPARE" $turn
     BENCH_COMPARE='' BENCH_NO_BUILD='' BENCH_SOURCE=$work/source "$0" "$@"

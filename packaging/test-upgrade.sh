@@ -15,6 +15,7 @@ build_old_package() {
   step "building $commit, the oldest that must run beside this one"
   git clone --quiet --no-checkout "$root" "$work/old"
   git -C "$work/old" checkout --quiet --detach "$commit"
+  rm "$work/old/global.json" # the present SDK also builds for an older .NET
   old_package=$(PACKAGE_NO_BUILD='' "$work/old/packaging/build.sh" 2>"$work/old-build.log")
   if [[ $commit != "$(git -C "$root" rev-parse HEAD)" ]]; then has_two_commits=1; fi
 }
