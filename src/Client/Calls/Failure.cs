@@ -177,9 +177,13 @@ internal sealed record Failure(FailureKind Kind, string Text)
     /// <summary>Returns the reason why a request could not be sent.</summary>
     public static string TextOf(Exception error)
     {
-        // For a failed TLS handshake, the outer exception's message gives no reason. The inner exception has the
-        // reason.
+        // For a failed TLS handshake, the outer exceptions only refer to their inner ones.
         bool isTlsError = error is HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError };
-        return isTlsError && error.InnerException is { } inner ? inner.Message : error.Message;
+        return error.InnerException switch
+        {
+            AuthenticationException refusal when isTlsError => refusal.GetBaseException().Message,
+            { } inner when isTlsError => inner.Message,
+            _ => error.Message,
+        };
     }
 }

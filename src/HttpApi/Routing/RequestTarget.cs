@@ -85,12 +85,6 @@ internal readonly struct RequestTarget(string? raw, int authorityStart, int path
         int questionMark = raw.IndexOf('?', StringComparison.Ordinal);
         int pathEnd = questionMark < 0 ? raw.Length : questionMark;
         target = new RequestTarget(raw, authorityStart, pathStart, pathEnd);
-        if (raw.Contains('#'))
-        {
-            problem = "the request target contains a #; write it as %23 in a key or a parameter";
-            return false;
-        }
-
         return true;
     }
 

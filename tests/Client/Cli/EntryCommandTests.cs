@@ -106,7 +106,7 @@ public sealed class EntryCommandTests : IAsyncLifetime
 
     [Theory]
     [InlineData("", "Required command was not provided")]
-    [InlineData("get", "Required argument missing")]
+    [InlineData("get", "Required argument 'KEY' missing")]
     [InlineData("get k --nonsense", "nonsense")]
     [InlineData("put k v --ttl soon", "'soon' is not a valid time")]
     [InlineData("put k v --file x", "cannot be combined")]

@@ -39,7 +39,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
     [Theory, Trait("Category", "long")]
     [InlineData("diststore put k v", 0, "")]
     [InlineData("diststore get nothing", 1, "the key nothing does not exist")]
-    [InlineData("diststore get", 2, "Required argument missing")]
+    [InlineData("diststore get", 2, "Required argument 'KEY' missing")]
     [InlineData("diststore status", 2, "There is no command or option 'status'")]
     [InlineData("echo '{}' | diststore import", 2, "line 1: key is missing")]
     [InlineData("diststore get k --url http://127.0.0.1:1 --timeout 0.3", 3, "")]

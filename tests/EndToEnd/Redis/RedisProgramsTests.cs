@@ -127,7 +127,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
             + "ran: JOBS JOBS\nleft: 0 0 0"
     )]
     public Task A_program_for_ASP_NET_prints_the_same(string scenario, string expected) =>
-        CompareAspNetAsync(10, scenario, expected);
+        CompareAspNetAsync(11, scenario, expected);
 
     [SkippableTheory, Trait("Category", "nightly")]
     [InlineData(

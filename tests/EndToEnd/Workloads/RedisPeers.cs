@@ -120,7 +120,7 @@ internal sealed class RedisPeers(params IPEndPoint[] servers) : IDisposable
     }
 
     private static string[] Command(string scenario, IPEndPoint server) =>
-        [.. RedisSite.Command(10), scenario, $"{server.Address}", $"{server.Port}"];
+        [.. RedisSite.Command(11), scenario, $"{server.Address}", $"{server.Port}"];
 
     private async Task<string> PostAsync(string url)
     {

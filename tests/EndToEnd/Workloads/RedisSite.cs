@@ -53,7 +53,7 @@ internal sealed class RedisSite : IDisposable
         // One by one: the first instance creates the key for the cookies.
         foreach (IPAddress node in nodes)
         {
-            string[] command = [.. Command(_instances.Count % 2 == 0 ? 8 : 10), "serve", $"{node}", $"{port}"];
+            string[] command = [.. Command(_instances.Count % 2 == 0 ? 8 : 11), "serve", $"{node}", $"{port}"];
             ChildProcess process = ChildProcess.Start(_directory.Path, $"{node}", command);
             _instances.Add(new Instance(node, process));
             await Eventually.TrueAsync(

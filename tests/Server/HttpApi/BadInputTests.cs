@@ -36,7 +36,6 @@ public sealed class BadInputTests : IAsyncLifetime
                 ("%ff", "UTF-8"),
                 (new string('x', 8193), "8192 bytes"),
                 (string.Concat(Enumerable.Repeat("%61", 8193)), "8192 bytes"),
-                ("a#b", "%23"),
                 ("k?nonsense=1", "nonsense"),
             }
         )
@@ -162,6 +161,7 @@ public sealed class BadInputTests : IAsyncLifetime
     {
         Assert.Equal(400, (await _server.SendAsync("PUT", "/v1/kv/a%00b")).Status);
         Assert.Equal(400, (await _server.SendAsync("POST", "/%00")).Status);
+        Assert.Equal(400, (await _server.SendAsync("PUT", "/v1/kv/a#b")).Status);
         Assert.Equal(400, (await _server.SendAsync("GET", "/get/\u00e4")).Status);
         Assert.Equal(414, (await _server.SendAsync("GET", "/get/" + new string('x', 52_000))).Status);
     }

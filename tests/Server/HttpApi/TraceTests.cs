@@ -24,7 +24,6 @@ public sealed class TraceTests
         Assert.NotNull(await NameAsync("/v1/kv/k", "one", 404));
         Assert.Null(await NameAsync("/v1/kv/k", "two", 401));
         Assert.Null(await NameAsync("/v1/kv/%", "two", 401));
-        Assert.Null(await NameAsync("/#", "two", 400));
 
         async Task<string?> NameAsync(string target, string token, int status)
         {

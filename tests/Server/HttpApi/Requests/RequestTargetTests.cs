@@ -82,7 +82,6 @@ public sealed class RequestTargetTests
     [InlineData("://x/")]
     [InlineData("x:a?b://c/d")]
     [InlineData("")]
-    [InlineData("/get/a#b")]
     public void Targets_without_a_path_are_rejected(string raw) =>
         Assert.False(RequestTarget.TryParse(raw, out _, out _));
 
