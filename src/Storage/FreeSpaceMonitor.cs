@@ -96,7 +96,7 @@ internal sealed partial class FreeSpaceMonitor
     {
         try
         {
-            // WriteThrough makes the write itself fail, whereas .NET does not report a failed fsync.
+            // WriteThrough makes the write itself fail, so no fsync is needed.
             const FileOptions Options = FileOptions.WriteThrough | FileOptions.DeleteOnClose;
             using FileStream probe = File.Create(Path.Combine(_path, ProbeName), bufferSize: 0, Options);
             probe.WriteByte(0);

@@ -131,7 +131,7 @@ internal static partial class DurableFiles
 
     /// <summary>
     /// Waits until the content of a file is on the disk. Use this instead of <see cref="RandomAccess.FlushToDisk"/> and
-    /// <see cref="FileStream.Flush(bool)"/>. On Linux, those return normally if the fsync fails (.NET 10).
+    /// <see cref="FileStream.Flush(bool)"/>. Those return normally if the file system has become read-only.
     /// </summary>
     /// <param name="file">The open file.</param>
     /// <param name="name">Its name in errors.</param>
