@@ -44,6 +44,8 @@ public static class Telemetry
             return;
         }
 
+        // Otherwise ASP.NET adds the client's address to each span, and fails on an invalid Host before HostCheck runs.
+        AppContext.SetSwitch("Microsoft.AspNetCore.Hosting.SuppressActivityOpenTelemetryData", true);
         services.Configure<OpenTelemetryLoggerOptions>(static logs => logs.IncludeFormattedMessage = true);
         telemetry
             .ConfigureResource(resource => Describe(resource, processName))

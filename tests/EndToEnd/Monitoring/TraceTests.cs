@@ -65,6 +65,11 @@ public sealed class TraceTests
         await TraceAsync(HttpMethod.Get, "/v1/kv?prefix=SECRET", others[1], 200, "GET /v1/kv");
         await TraceAsync(HttpMethod.Get, "/v1/kv?SECRET", others[1], 400, "GET /v1/kv");
         Assert.False(receiver.Contains("SECRET"));
+        Assert.False(receiver.Contains("client.address"));
+
+        // Tracing must not fail on a name that is invalid as an international one.
+        using var http = new HttpClient { DefaultRequestHeaders = { Host = "xn--" } };
+        Assert.Equal(421, (int)(await http.GetAsync(others[0].Http.Url + "/v1/kv/key")).StatusCode);
 
         // The client's decision not to record holds at all nodes. The loops that the first requests started belong to
         // no trace.
