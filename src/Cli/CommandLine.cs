@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Help;
 using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 using Diststore.Cli.Commands;
@@ -48,7 +49,7 @@ internal static class CommandLine
     public static Task<int> RunAsync(string[] args, Terminal terminal, CancellationToken cancellationToken = default)
     {
         ParseResult parsed = Parse(args, terminal);
-        if ((FindValueOfSwitch(parsed, args) ?? FindError(parsed)) is { } error)
+        if ((FindValueOfSwitch(parsed, args) ?? FindMissingValue(parsed, args) ?? FindError(parsed)) is { } error)
         {
             terminal.Report($"{RedisAddress.HideCredentials(error)} See: {FullName(parsed.CommandResult)} --help");
             return Task.FromResult(ExitCode.Usage);
@@ -71,8 +72,8 @@ internal static class CommandLine
     public static ParseResult Parse(string[] args, Terminal terminal)
     {
         // An argument that begins with @ is a key or a value. By default System.CommandLine would read it as the name
-        // of a file with more arguments (a "response file").
-        var configuration = new ParserConfiguration { ResponseFileTokenReplacer = null };
+        // of a file with more arguments (a "response file"). With bundling, it would read "-hello" as -h.
+        var configuration = new ParserConfiguration { ResponseFileTokenReplacer = null, EnablePosixBundling = false };
         return CreateRoot(terminal, args.FirstOrDefault()).Parse(args, configuration);
     }
 
@@ -108,6 +109,9 @@ internal static class CommandLine
     {
         var shared = new SharedOptions(terminal);
         var root = new RootCommand("Read, write and operate a Diststore cluster.");
+        ICollection<string> helpAliases = root.Options.OfType<HelpOption>().Single().Aliases;
+        helpAliases.Remove("/h"); // these are keys or values
+        helpAliases.Remove("/?");
         bool namesCommand = Array.Exists(Commands, command => command.Name == firstArgument);
         foreach (var command in Commands)
         {
@@ -134,6 +138,32 @@ internal static class CommandLine
             )
             {
                 return $"{name} takes no value.";
+            }
+        }
+
+        return null;
+    }
+
+    // An empty variable in a script gives "--ttl=" or "--ttl --yes". System.CommandLine would take the next word.
+    private static string? FindMissingValue(ParseResult parsed, string[] args)
+    {
+        HashSet<string> names =
+        [
+            .. parsed
+                .CommandResult.Command.Options.Concat(parsed.RootCommandResult.Command.Options)
+                .Where(static option => option.Arity.MinimumNumberOfValues > 0)
+                .SelectMany(static option => option.Aliases.Append(option.Name)),
+        ];
+        for (int i = 0; i < args.Length - 1 && args[i] != "--"; i++)
+        {
+            if (args[i] is [.. var name, '=' or ':'] && names.Contains(name))
+            {
+                return $"{name} needs a value.";
+            }
+
+            if (names.Contains(args[i]) && args[i + 1].StartsWith("--", StringComparison.Ordinal))
+            {
+                return $"{args[i]} needs a value. Join one that begins with -- to it with =.";
             }
         }
 

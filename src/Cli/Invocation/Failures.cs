@@ -26,7 +26,7 @@ internal static class Failures
                 ExitCode.Unknown,
                 $"the outcome is unknown: {MessageOf(exception)}"
             ),
-            DiststoreUnavailableException when exception.GetBaseException() is AuthenticationException => new(
+            DiststoreUnavailableException when IsTlsRefusal(exception) => new(
                 ExitCode.Unavailable,
                 $"{MessageOf(exception)}; --ca-file names the CAs to trust, and so does ca.pem beside the settings"
             ),
@@ -70,4 +70,8 @@ internal static class Failures
         string message = exception.Message.Split(" (Parameter '")[0].TrimEnd('.');
         return message.StartsWith("The ", StringComparison.Ordinal) ? $"the {message["The ".Length..]}" : message;
     }
+
+    /// <summary>Returns whether a TLS handshake is among the causes. It can have a cause of its own.</summary>
+    public static bool IsTlsRefusal(Exception? exception) =>
+        exception is AuthenticationException || (exception is not null && IsTlsRefusal(exception.InnerException));
 }

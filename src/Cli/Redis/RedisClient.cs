@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Net.Security;
-using System.Security.Authentication;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
 using StackExchange.Redis;
@@ -397,9 +396,10 @@ internal sealed class RedisClient : IAsyncDisposable
 
     private static CommandFailedException ConnectFailure(string name, RedisConnectionException exception)
     {
-        if (exception.GetBaseException() is AuthenticationException tls)
+        if (Failures.IsTlsRefusal(exception))
         {
-            string message = $"TLS with {name} failed: {Failures.MessageOf(tls)}; --ca-file names the CAs to trust";
+            string reason = Failures.MessageOf(exception.GetBaseException());
+            string message = $"TLS with {name} failed: {reason}; --ca-file names the CAs to trust";
             return new CommandFailedException(ExitCode.Unavailable, message, exception);
         }
 

@@ -28,7 +28,7 @@ public abstract class DaemonCommand : Command
         // Arguments that match no option are settings, and not errors. System.CommandLine calls them "unmatched
         // tokens". Its error would also quote these arguments, which can contain secrets.
         TreatUnmatchedTokensAsErrors = false;
-        Options.Add(new HelpOption());
+        Options.Add(new HelpOption("--help", "-h", "-?"));
         Options.Add(new VersionOption { Action = new VersionAction(name) });
         WhereOption = AddFlag("--where", "Print the name and the URL that the settings give this process, and exit.");
         _configOption = AddOption("--config", "FILE", "Read settings from a JSON file.");
@@ -42,9 +42,9 @@ public abstract class DaemonCommand : Command
     /// <summary>The option that prints <see cref="CommonSettings.NameAndUrl"/>, for scripts.</summary>
     public Option<bool> WhereOption { get; }
 
-    /// <summary>Parses the arguments. An argument that begins with @ is a value, not a response file.</summary>
+    /// <summary>Parses the arguments. A value may begin with @ or -h, and is then no response file or option.</summary>
     public ParseResult ParseArguments(string[] arguments) =>
-        Parse(arguments, new ParserConfiguration { ResponseFileTokenReplacer = null });
+        Parse(arguments, new ParserConfiguration { ResponseFileTokenReplacer = null, EnablePosixBundling = false });
 
     /// <summary>Adds an option without a value.</summary>
     protected Option<bool> AddFlag(string name, string description)

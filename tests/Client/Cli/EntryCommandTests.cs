@@ -117,6 +117,11 @@ public sealed class EntryCommandTests : IAsyncLifetime
     [InlineData("put k --ttll 5", "'--ttll' is not an option")]
     [InlineData("put k --contenttype x", "'--contenttype' is not an option")]
     [InlineData("keys --prefx", "'--prefx' is not an option")]
+    [InlineData("put k -hello", "'-hello' is not an option")]
+    [InlineData("put k v /h", "'/h'")]
+    [InlineData("put k --ttl= 5", "--ttl needs a value")]
+    [InlineData("delete --prefix --yes", "--prefix needs a value")]
+    [InlineData("get k --token-file= --nonsense", "--token-file needs a value")]
     [InlineData("delete -k", "'-k' is not an option")]
     public async Task Errors_in_the_command_line_are_one_line(string line, string says)
     {

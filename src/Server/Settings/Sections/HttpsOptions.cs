@@ -18,7 +18,7 @@ public sealed record HttpsOptions
     public string? CertificateFile { get; set; }
 
     /// <summary>
-    /// The private key, unless it is in Https:CertificateFile. Only the user of this process should be able to read it.
+    /// The private key. It may be the certificate's own file. Only the user of this process should be able to read it.
     /// </summary>
     /// <value>a PEM file with the key of Https:CertificateFile, without a passphrase</value>
     public string? KeyFile { get; set; }
