@@ -242,9 +242,8 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         {
             IEnumerable<string> commands = Enumerable
                 .Range(0, keysPerPipeline)
-                .Select(_ =>
-                    $"SET {RandomNumberGenerator.GetHexString(keyBytes)} {RandomNumberGenerator.GetHexString(valueBytes)}"
-                );
+                .Select(_ => RandomNumberGenerator.GetHexString(keyBytes))
+                .Select(key => $"SET {key} {RandomNumberGenerator.GetHexString(valueBytes)}");
             string[] replies = await client.SendAsync(commands);
             if (Array.Find(replies, static reply => reply != "+OK") is { } error)
             {
