@@ -200,6 +200,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.SetViewportSizeAsync(390, 844);
         await Eventually.TrueAsync(() => page.EvaluateAsync<bool>("document.documentElement.scrollWidth <= 390"));
         await page.CloseAsync();
+
+        // A killed gateway would be in the title that the other tests of this cluster see.
+        gateway.Process.Terminate();
+        Assert.Equal(0, await gateway.Process.WaitForExitAsync(Eventually.Timeout));
     }
 
     [SkippableFact, Trait("Category", "nightly")]
