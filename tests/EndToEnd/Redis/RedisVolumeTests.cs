@@ -50,9 +50,10 @@ public sealed class RedisVolumeTests(ITestOutputHelper output)
     [Fact]
     public async Task Large_collections_survive_faults_can_be_cut_and_return_their_space()
     {
-        // With a small cache, reads go to the disk.
+        // With a cache of a tenth of the data, reads go to the disk.
+        string cache = $"Data:CacheBytes={Math.Max(1, Elements / 125_000)}MiB";
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
-            new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={_port}", "Data:CacheBytes=8MiB"] }
+            new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={_port}", cache] }
         );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         await FillAndFailOverAsync(cluster);
