@@ -49,7 +49,7 @@ internal static class CommandLine
     public static Task<int> RunAsync(string[] args, Terminal terminal, CancellationToken cancellationToken = default)
     {
         ParseResult parsed = Parse(args, terminal);
-        if ((FindValueOfSwitch(parsed, args) ?? FindMissingValue(parsed, args) ?? FindError(parsed)) is { } error)
+        if (FindError(parsed, args) is { } error)
         {
             terminal.Report($"{RedisAddress.HideCredentials(error)} See: {FullName(parsed.CommandResult)} --help");
             return Task.FromResult(ExitCode.Usage);
@@ -80,7 +80,10 @@ internal static class CommandLine
     /// <summary>
     /// Returns the error in a command line. Returns null if there is no error, or if help was requested.
     /// </summary>
-    public static string? FindError(ParseResult parsed)
+    public static string? FindError(ParseResult parsed, string[] args) =>
+        FindValueOfSwitch(parsed, args) ?? FindMissingValue(parsed, args) ?? FindParseError(parsed);
+
+    private static string? FindParseError(ParseResult parsed)
     {
         bool runsCommand = parsed.Action == parsed.CommandResult.Command.Action;
         if (!runsCommand && parsed.Action is not ParseErrorAction)
@@ -163,7 +166,7 @@ internal static class CommandLine
 
             if (names.Contains(args[i]) && args[i + 1].StartsWith("--", StringComparison.Ordinal))
             {
-                return $"{args[i]} needs a value. Join one that begins with -- to it with =.";
+                return $"{args[i]} needs a value. If the value begins with --, write {args[i]}=VALUE.";
             }
         }
 

@@ -71,7 +71,7 @@ internal static class Failures
         return message.StartsWith("The ", StringComparison.Ordinal) ? $"the {message["The ".Length..]}" : message;
     }
 
-    /// <summary>Returns whether a TLS handshake is among the causes. It can have a cause of its own.</summary>
+    /// <summary>Returns whether the exception, or one of its inner ones, is a failed TLS handshake.</summary>
     public static bool IsTlsRefusal(Exception? exception) =>
         exception is AuthenticationException || (exception is not null && IsTlsRefusal(exception.InnerException));
 }

@@ -40,7 +40,7 @@ public sealed partial class DocumentationTests
             .ToList();
         foreach ((int line, string[] arguments) in commands)
         {
-            if (CommandLine.FindError(CommandLine.Parse(arguments, terminal)) is { } error)
+            if (CommandLine.FindError(CommandLine.Parse(arguments, terminal), arguments) is { } error)
             {
                 wrong.Add($"{lines[line]}: {error}");
             }
