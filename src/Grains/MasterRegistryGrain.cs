@@ -111,6 +111,7 @@ internal sealed partial class MasterRegistryGrain(
         IClusterSettings cluster = services.Configuration?.Settings ?? settings;
         return new RegistrySettings(cluster.MinInSync, cluster.RestartGrace)
         {
+            AllowsOneDisk = cluster.AllowsOneDisk,
             ReplyTimeout = settings.ReplyTimeout,
             IsCacheOnly = services.IsCacheOnly,
         };

@@ -1,10 +1,10 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
-using Diststore.Redis.Commands.History;
 using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Scripts;
@@ -39,16 +39,11 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
             ClientCommand client => IsValid(client),
             ReadElements read => IsValidId(read.Key) && read.Limit is > 0 and <= ReadElements.MaxLimit,
             ReadQueues read => read.Prefix?.Length <= KeyRules.MaxBytes,
-            ReadHistory read => read is { Prefix: not null, Limit: > 0 and <= ReadHistory.MaxLimit },
-            ForgetHistory forget => IsValidId(forget.Key),
+            StoreCommand own => own.IsValid,
             AckPop ack => IsValidId(ack.Id),
             ExtendAckDeadline extend => IsValidId(extend.Id),
             ResumeTask resume => resume.Kind == TaskKind.RequeuePop && IsValidId(resume.Id),
-            _ => command
-                is ImmediateReply { Reply: not null }
-                    or DeleteKeys { Keys: not null }
-                    or FlushStep
-                    or SetEventFlags,
+            _ => command is ImmediateReply { Reply: not null } or SetEventFlags,
         };
 
     /// <inheritdoc/>
@@ -101,7 +96,8 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
             TaskKind.DropTree => TreeTasks.DropTree(task, keys),
             TaskKind.DeleteSubtrees => TreeTasks.DeleteSubtrees(task, keys),
             TaskKind.CleanIndex => TreeTasks.CleanIndex(task, keys, pageBytes),
-            TaskKind.TrimHistory => ForgetHistory.Trim(task, keys),
+            TaskKind.TrimHistory => HistoryIndex.Trim(task, keys),
+            TaskKind.Flush => PendingFlushes.Step(task.State, keys),
             _ => Requeue(task, keys, logger),
         };
 
@@ -218,17 +214,8 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
             case ReadQueues read:
                 read.Evaluate(keys, reply, pageBytes);
                 break;
-            case ReadHistory read:
-                read.Evaluate(keys, reply);
-                break;
-            case ForgetHistory forget:
-                forget.Evaluate(keys);
-                break;
             case ImmediateReply immediate:
                 reply.Raw(immediate.Reply);
-                break;
-            case DeleteKeys delete:
-                reply.Integer(delete.Evaluate(keys));
                 break;
             case SetEventFlags events:
                 keys.SetEventFlags(events.Flags);
@@ -240,7 +227,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
                 keys.DeleteExisting(UnackedPops.KeyOf(ack.Id));
                 break;
             default:
-                ((FlushStep)command).Evaluate(keys, reply);
+                reply.Raw(((StoreCommand)command).Evaluate(keys));
                 break;
         }
     }

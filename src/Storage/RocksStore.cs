@@ -412,6 +412,13 @@ public sealed partial class RocksStore : IStore
     }
 
     /// <inheritdoc/>
+    public ValueTask<T> ReadInSnapshotAsync<T>(Func<IKeyReader, T> read) => RunScanAsync(_listingScans, () =>
+        {
+            using IKeyReader snapshot = OpenSnapshot();
+            return read(snapshot);
+        });
+
+    /// <inheritdoc/>
     public ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(
         DateTimeOffset now,
         int limit,

@@ -52,7 +52,11 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     public static Task<DiststoreTestNode> StartAsync(
         TimeProvider? time = null,
         CancellationToken cancellationToken = default
-    ) => StartAsync(new NodeSettings { Name = Name }, configure: null, time ?? AwakeTime.Clock, cancellationToken);
+    )
+    {
+        var services = new HostServices { Commands = new CommandEngine() };
+        return StartAsync(new NodeSettings { Name = Name }, configure: null, time ?? AwakeTime.Clock, cancellationToken, services);
+    }
 
     /// <summary>Starts a node that also has a Redis port.</summary>
     /// <param name="configure">Changes the options of the ports.</param>

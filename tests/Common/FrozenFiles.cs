@@ -3,7 +3,10 @@ namespace Diststore.Tests.Common;
 /// <summary>The samples in <c>tests/Frozen</c>. A release wrote them, and later releases must read them.</summary>
 internal static class FrozenFiles
 {
-    public const string Release = "0.4";
+    public const string Release = "0.5";
+
+    /// <summary>Its stores have format 10: the records of a history contain their values.</summary>
+    public const string SecondRelease = "0.4";
 
     /// <summary>
     /// The first release. It had an earlier protocol, and its stores have format 9, without a witness.
@@ -14,10 +17,10 @@ internal static class FrozenFiles
     public const string FirstCandidate = "0.3-rc1";
 
     /// <summary>The releases whose data folders and backups must open.</summary>
-    public static TheoryData<string> All => [FirstCandidate, FirstRelease, Release];
+    public static TheoryData<string> All => [FirstCandidate, FirstRelease, SecondRelease, Release];
 
     /// <summary>The releases whose configuration and join files must be read.</summary>
-    public static TheoryData<string> Releases => [FirstRelease, Release];
+    public static TheoryData<string> Releases => [FirstRelease, SecondRelease, Release];
 
     /// <summary>True if <c>tests/Frozen/record.sh</c> runs the tests, which then write the samples first.</summary>
     public static bool IsRecording => Environment.GetEnvironmentVariable("DISTSTORE_FREEZE") == "1";

@@ -587,6 +587,15 @@ public sealed class MemoryStore : IStore
     /// <inheritdoc/>
     public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan) => new(ScanHeaders(scan));
 
+    public ValueTask<T> ReadInSnapshotAsync<T>(Func<IKeyReader, T> read)
+    {
+        lock (_gate)
+        {
+            using IKeyReader snapshot = OpenSnapshot();
+            return new(read(snapshot));
+        }
+    }
+
     private HeaderPage ScanHeaders(HeaderScan scan)
     {
         ArgumentNullException.ThrowIfNull(scan);

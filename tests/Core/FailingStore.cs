@@ -188,6 +188,12 @@ internal sealed class FailingStore : IStore
         return await ReadAsync(() => _inner.ScanHeadersAsync(scan));
     }
 
+    public async ValueTask<T> ReadInSnapshotAsync<T>(Func<IKeyReader, T> read)
+    {
+        await PassGateAsync();
+        return await ReadAsync(() => _inner.ReadInSnapshotAsync(read));
+    }
+
     public ValueTask<KeyPage> ScanAsync(KeyScan scan) => ReadAsync(() => _inner.ScanAsync(scan));
 
     public async ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes)

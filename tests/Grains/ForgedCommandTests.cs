@@ -57,7 +57,7 @@ public sealed class ForgedCommandTests
         ["a task of the primary"] = new ResumeTask(TaskKind.DropTree, "1"),
         ["an extension without an id"] = new ExtendAckDeadline(null!, TimeSpan.Zero),
         ["an ack without an id"] = new AckPop(null!),
-        ["a flush of system keys"] = new DeleteKeys([SystemKeys.PagesOf("1")], default),
+        ["a flush of system keys"] = new DeletePage(new([SystemKeys.PagesOf("1")], SparedKeys.None), Limit: 1),
         ["no immediate reply"] = new ImmediateReply(null!),
     };
 
@@ -86,7 +86,7 @@ public sealed class ForgedCommandTests
             Script,
             Parse("EVAL_RO return(1) 0"),
             Exec,
-            new DeleteKeys(["a"], default),
+            new DeletePage(new(["a"], SparedKeys.None), Limit: 1),
             new AckPop("0/a"),
             new ExtendAckDeadline("0/a", TimeSpan.Zero),
             UnackedPops.RequeueNow("0/a"),

@@ -167,7 +167,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
             () => node.PutLocalAsync("key", null!, null),
             () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("\0r00", new byte[32]))),
             () => RunAsync(new ResumeTask(TaskKind.DropTree, "1")),
-            () => RunAsync(new DeleteKeys([SystemKeys.IdempotencyExpiredThrough], default)),
+            () => RunAsync(new DeletePage(new([SystemKeys.IdempotencyExpiredThrough], SparedKeys.None), Limit: 1)),
             () => RunAsync(get with { Flags = default }),
             () =>
                 node.QueryAsync(

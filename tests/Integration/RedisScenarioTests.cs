@@ -3,6 +3,7 @@ using System.Globalization;
 using Diststore.Cluster.Context;
 using Diststore.Contracts;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
 using Diststore.Redis;
@@ -100,10 +101,10 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         Assert.Equal("*-1", await redis.AskAsync("BLPOP empty 0.001")); // triggers the ack of the first pop
         await Eventually.TrueAsync(() => _arrived.Contains(typeof(AckPop)));
 
-        // A gateway sends these only if a job is long, a client is lost before it has its reply, or a flush is huge.
+        // A gateway sends these only if a job is long, a client is lost before it has its reply, or many keys are deleted.
         var requeue = new CommandRequest([
             [new ExtendAckDeadline("unknown", TimeSpan.Zero), UnackedPops.RequeueNow("unknown")],
-            [new DeleteKeys(["unknown"], Through: default)],
+            [new DeletePage(new(["unknown"], SparedKeys.None), Limit: 1), new ContinueFlush(Sequence: 0)],
         ]);
         WriteResult requeued = await nodes.Client.GetGrain<INodeGrain>("node-0").WriteAsync(requeue, default);
         Assert.Equal(WriteOutcome.Done, requeued.Outcome);
@@ -123,7 +124,8 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         );
 
         Type[] types = [.. typeof(Command).Assembly.GetTypes(), .. typeof(CommandEngine).Assembly.GetTypes()];
-        Assert.Empty(types.Where(static type => type.IsSubclassOf(typeof(Command))).Except(_arrived));
+        IEnumerable<Type> commands = types.Where(static type => type.IsSubclassOf(typeof(Command)) && !type.IsAbstract);
+        Assert.Equal([typeof(ShrinkHistories)], commands.Except(_arrived)); // only the primary itself creates it
     }
 
     [Fact, Trait("Category", "long")]

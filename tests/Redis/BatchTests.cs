@@ -263,7 +263,7 @@ public sealed class BatchTests : IDisposable
 
         Evaluate(
             new CommandRequest([
-                [new AckPop("0/a"), new FlushStep("", PrefixSet.All, "")],
+                [new AckPop("0/a"), new Flush(Database: null, PrefixSet.All)],
             ])
         );
 

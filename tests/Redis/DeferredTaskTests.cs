@@ -112,7 +112,7 @@ public sealed class DeferredTaskTests
             Spy.On(store, AddBacklog)
         );
         await server.RunElsewhereAsync("SET first 1");
-        await _time.AdvanceUntilAsync(() => Task.FromResult(backlogs == 0b101111));
+        await _time.AdvanceUntilAsync(() => Task.FromResult(backlogs == 0b1101111));
         await LoseJobAsync(server, "jobs");
 
         await _time.AdvanceUntilAsync(async () => await server.KeysAsync() is ["first", "jobs"]);

@@ -25,7 +25,7 @@ public sealed class VoterFormatTests
     public async Task A_stored_state_is_read_and_written_again_byte_for_byte()
     {
         using var path = new TempDirectory();
-        File.Copy(Example("format-3.txt"), path["voter.0"]);
+        File.Copy(Example("format-4.txt"), path["voter.0"]);
         using (VoterFolder folder = VoterFolder.Open(path.Path))
         {
             VoterState state = folder.Saved!;
@@ -131,7 +131,7 @@ public sealed class VoterFormatTests
     private static async Task RecordFolderAsync(string path)
     {
         Directory.CreateDirectory(path);
-        File.Copy(Example("format-3.txt"), Path.Combine(path, "voter.0"));
+        File.Copy(Example("format-4.txt"), Path.Combine(path, "voter.0"));
         using VoterFolder folder = VoterFolder.Open(path);
         MetadataValue value = folder.Saved!.Value!;
         value = value with

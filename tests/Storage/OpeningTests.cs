@@ -54,7 +54,7 @@ public sealed class OpeningTests : IDisposable
             db.DropColumnFamily("lengths");
         }
 
-        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 8, this one reads 9 to 10)");
+        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 8, this one reads 9 to 11)");
     }
 
     [Fact]

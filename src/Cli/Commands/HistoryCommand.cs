@@ -68,8 +68,16 @@ internal sealed class HistoryCommand : ClusterCommand
             await Terminal.Text.WriteLineAsync(Row("TIME", "TOKEN", "VERSION", "CHANGE", "KEY", "FORMER VALUE"));
         }
 
-        foreach ((string key, RecordBody record) in records)
+        HashSet<string> hidden = [.. history.Keys.Where(static key => key.ValuesHidden).Select(static key => key.Key)];
+        foreach ((string key, RecordBody listed) in records)
         {
+            RecordBody record = listed.Former is { } former
+                ? listed with
+                {
+                    Former = await client.Histories.WithValueAsync(key, former, cancellationToken),
+                }
+                : listed;
+            string absence = hidden.Contains(key) ? "only for tokens that may write the key" : "not kept";
             string[] fields =
             [
                 Rfc3339.Format(record.Time),
@@ -81,8 +89,8 @@ internal sealed class HistoryCommand : ClusterCommand
             string line = OutputOf(parsed) switch
             {
                 OutputKind.Json => ToJson(key, record),
-                OutputKind.Plain => string.Join('\t', [.. fields, Show(record.Former, int.MaxValue)]),
-                _ => Row([.. fields, Show(record.Former, EscapedText.ShownCharacters)]),
+                OutputKind.Plain => string.Join('\t', [.. fields, Show(record.Former, int.MaxValue, absence)]),
+                _ => Row([.. fields, Show(record.Former, EscapedText.ShownCharacters, absence)]),
             };
             await Terminal.Text.WriteLineAsync(line);
         }
@@ -110,11 +118,11 @@ internal sealed class HistoryCommand : ClusterCommand
             }
         });
 
-    private static string Show(EntryBody? former, int maxCharacters) =>
+    private static string Show(EntryBody? former, int maxCharacters, string absence) =>
         former switch
         {
             null => "(absent)",
             { Value: { } value } => EscapedText.Of(value, maxCharacters),
-            _ => $"({former.Size} bytes, not kept)",
+            _ => $"({former.Size} bytes, {absence})",
         };
 }

@@ -54,7 +54,8 @@ internal sealed class RollbackCommand : ClusterCommand
                 .ToDictionary(static entry => entry.Key)
             : await Difference.ReadAsync(client, text, cancellationToken);
         var past = new PastStates(await _keys.ReadAsync(client, parsed, cancellationToken), current);
-        var difference = new Difference(current, isTime ? past.AtTime(to!) : past.AtVersion(text, to));
+        Dictionary<string, EntryBody?> states = isTime ? past.AtTime(to!) : past.AtVersion(text, to);
+        var difference = new Difference(current, await PastStates.LoadAsync(states, client, cancellationToken));
         await difference.PrintAsync(Terminal, OutputOf(parsed));
         if (isTime && difference.Count == 0)
         {

@@ -18,28 +18,40 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
     private const int MaxKeyBytes = 8000; // a longer key has no history
     private const int MaxKeysNamed = 20;
 
+    private static readonly TimeSpan MaxTimeAhead = TimeSpan.FromSeconds(2);
+
     /// <summary>Returns the states at a time, of the keys that have changed since.</summary>
-    public Dictionary<string, FileEntry?> AtTime(string text)
+    public Dictionary<string, EntryBody?> AtTime(string text)
     {
         DateTimeOffset time = ParseTime(text);
         DateTimeOffset since = history.CompleteSince ?? throw Refusal(HistoryOptions.NotCovered);
         if (since > time)
         {
-            throw Refusal($"the history of these keys reaches back only to {Rfc3339.Format(since)}");
+            string cause =
+                since == history.TimeJumpedAt
+                    ? ", when the cluster's time was corrected; use 'rollback KEY --to VERSION' for earlier states"
+                    : "";
+            throw Refusal($"the history of these keys reaches back only to {Rfc3339.Format(since)}{cause}");
         }
 
-        Dictionary<string, FileEntry?> states = [];
+        // The primary records a jump of its time within a second or two.
+        if (history.Keys.Exists(key => key.Records.Any(record => record.Time > history.Now + MaxTimeAhead)))
+        {
+            throw Refusal("some changes have a time in the future, because a clock was corrected just now; try again");
+        }
+
+        Dictionary<string, EntryBody?> states = [];
         List<string> unknown = [.. current.Keys.Where(static key => Encoding.UTF8.GetByteCount(key) > MaxKeyBytes)];
         foreach (KeyHistoryBody key in history.Keys)
         {
             RecordBody? next = key.Records.LastOrDefault(record => record.Time > time);
-            if (key.CompleteSince > time || (next?.Former is { Value: null } former && !HasExpired(former)))
+            if (key.CompleteSince > time || (next?.Former is { Kept: false } former && !HasExpired(former)))
             {
                 unknown.Add(key.Key);
             }
             else if (next is not null)
             {
-                states[key.Key] = StateOf(key.Key, next.Former);
+                states[key.Key] = StateOf(next.Former);
             }
         }
 
@@ -50,7 +62,7 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
     }
 
     /// <summary>Returns the state of a key at a version, or before its last change.</summary>
-    public Dictionary<string, FileEntry?> AtVersion(string key, string? version)
+    public Dictionary<string, EntryBody?> AtVersion(string key, string? version)
     {
         if (version is not null && version == current.GetValueOrDefault(key)?.Version?.ToString())
         {
@@ -74,11 +86,36 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
         {
             null when history.CompleteSince is null => HistoryOptions.NotCovered,
             null => $"the history does not have {(version is null ? "the last change" : "this version")} of the key",
-            { Former: { } former } when HasExpired(former) => "that value has expired; 'diststore history' shows it",
-            { Former.Value: null } => "that value was not kept, because it was too long or the store was full",
+            { Former: { } former } when HasExpired(former) => "that value has expired",
+            { Former.Kept: false } when own!.ValuesHidden => "former values need the right to write the key",
+            { Former.Kept: false } => "that value was not kept, because it was too long or room was short",
             _ => null,
         };
-        return problem is null ? new() { [key] = StateOf(key, next!.Former) } : throw Refusal(problem);
+        return problem is null ? new() { [key] = StateOf(next!.Former) } : throw Refusal(problem);
+    }
+
+    /// <summary>Returns the entries of these states, and fetches the long values.</summary>
+    public static async Task<Dictionary<string, FileEntry?>> LoadAsync(
+        Dictionary<string, EntryBody?> states,
+        DiststoreClient client,
+        CancellationToken cancellationToken
+    )
+    {
+        Dictionary<string, FileEntry?> entries = [];
+        foreach ((string key, EntryBody? state) in states)
+        {
+            EntryBody? whole = state is null
+                ? null
+                : await client.Histories.WithValueAsync(key, state, cancellationToken);
+            if (whole is { Value: null })
+            {
+                throw Refusal($"the former value of {EscapedText.Of(key)} has just left the history");
+            }
+
+            entries[key] = whole is null ? null : new(key, whole.Value, whole.ContentType, whole.ExpiresAt);
+        }
+
+        return entries;
     }
 
     private static CommandFailedException Refusal(string reason) =>
@@ -86,8 +123,7 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
 
     private bool HasExpired(EntryBody former) => former.ExpiresAt <= history.Now;
 
-    private FileEntry? StateOf(string key, EntryBody? former) =>
-        former is null || HasExpired(former) ? null : new(key, former.Value!, former.ContentType, former.ExpiresAt);
+    private EntryBody? StateOf(EntryBody? former) => former is null || HasExpired(former) ? null : former;
 
     // A duration counts from the cluster's time, because this machine's clock may be wrong.
     private DateTimeOffset ParseTime(string text)

@@ -136,7 +136,10 @@ internal static class ClusterText
 
         if (state.Masters is { IsWritable: true, Witness: { } witness, FormerMaster: var former })
         {
-            yield return $"Each write is on two disks: {witness} is the witness, from which {former} can recover if it keeps its disk.";
+            string recovery = former is null
+                ? $"but only {state.Masters.Primary} has the older data"
+                : $"from which {former} can recover if it keeps its disk";
+            yield return $"Each write is on two disks: {witness} is the witness, {recovery}.";
         }
         else if (state.Masters is { IsWritable: true, Secondary: null })
         {

@@ -70,7 +70,9 @@ internal sealed record EntryBody(
     string? Id = null,
     bool Deleted = false,
     bool Gone = false,
-    string? ValueError = null
+    string? ValueError = null,
+    bool BatchEnd = false,
+    bool Kept = false
 )
 {
     /// <summary>Returns the metadata of the entry.</summary>
@@ -124,13 +126,19 @@ internal sealed record HistoryResponse(
     DateTimeOffset Now,
     List<KeyHistoryBody> Keys,
     DateTimeOffset? CompleteSince = null,
-    string? Next = null
+    string? Next = null,
+    DateTimeOffset? TimeJumpedAt = null
 );
 
 // The newest record comes first.
-internal sealed record KeyHistoryBody(string Key, DateTimeOffset CompleteSince, RecordBody[] Records);
+internal sealed record KeyHistoryBody(
+    string Key,
+    DateTimeOffset CompleteSince,
+    RecordBody[] Records,
+    bool ValuesHidden = false
+);
 
-// Former is the state that the change has replaced; null if the key was absent. It lacks a value that was not kept.
+// Former is the state that the change has replaced; null if the key was absent. It lacks a long value, even if it is Kept.
 internal sealed record RecordBody(
     DateTimeOffset Time,
     string? Token,

@@ -24,6 +24,19 @@ internal sealed class Histories(CallRunner runner)
         return all;
     }
 
+    /// <summary>Returns a former state with its value, which a long one lacks in a history. It may be gone by now.</summary>
+    public async Task<EntryBody> WithValueAsync(string key, EntryBody former, CancellationToken cancellationToken)
+    {
+        if (former is not { Kept: true, Value: null })
+        {
+            return former;
+        }
+
+        string target = $"{Path}/{Keys.ToSegment(key)}?version={former.Version}";
+        HistoryResponse history = await ReadPageAsync(target, cancellationToken).ConfigureAwait(false);
+        return history.Keys is [{ Records: [{ Former: { } whole }] }] ? whole : former with { Kept = false };
+    }
+
     public Task ForgetAsync(string key, CancellationToken cancellationToken) =>
         runner.RunAsync<bool>(
             new Call("forget_history", HttpMethod.Delete, $"{Path}/{Keys.ToSegment(key)}", RetryCondition.Always),

@@ -23,6 +23,12 @@ public enum ChangeKind
 
     /// <summary>All current entries were sent. Changes follow.</summary>
     Ready = 4,
+
+    /// <summary>
+    /// The items so far give a state that the cluster has had, and so no part of a transaction. It needs
+    /// <see cref="WatchOptions.ReportBatchEnds"/>.
+    /// </summary>
+    BatchEnd = 5,
 }
 
 /// <summary>An item of a watch: a change of a key, or a marker such as <see cref="ChangeKind.Ready"/>.</summary>

@@ -26,4 +26,10 @@ public sealed record WatchOptions
     /// the caller a recent <see cref="Change.Id"/> to resume after, even if the selected keys do not change.
     /// </summary>
     public bool ReportPositions { get; init; }
+
+    /// <summary>
+    /// Indicates whether the watch also returns items of the kind <see cref="ChangeKind.BatchEnd"/>: at least one at
+    /// the start, and one after each series of changes.
+    /// </summary>
+    public bool ReportBatchEnds { get; init; }
 }

@@ -27,7 +27,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         /// </summary>
         Position = 1,
 
-        /// <summary>A put or a delete.</summary>
+        /// <summary>A put, a delete, or the end of a batch.</summary>
         Change = 2,
 
         /// <summary>The server no longer has the next changes.</summary>
@@ -133,12 +133,14 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             {
                 yield return new Change { Kind = ChangeKind.Reset };
                 string? after = null;
+                string? first = null;
                 do
                 {
                     ListPage<Change> page = await ReadPageAsync(watch, after, cancellationToken).ConfigureAwait(false);
-                    // Keeps the resume token of the first page. A watch from that token also shows the changes that are
-                    // made while the later pages are read.
-                    since ??= page.Id;
+                    // The watch begins at the first page, so it also shows the changes that are made while the later
+                    // pages are read. No batch can end for this watcher before the last page, which follows the tilde.
+                    first ??= page.Id;
+                    since = watch.ReportBatchEnds && page.Id != first ? $"{first}~{page.Id}" : first;
                     foreach (Change put in page.Entries)
                     {
                         yield return put;
@@ -147,6 +149,10 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                     after = page.Next;
                 } while (after is not null);
                 yield return new Change { Kind = ChangeKind.Ready, Id = since };
+                if (watch.ReportBatchEnds && since == first)
+                {
+                    yield return new Change { Kind = ChangeKind.BatchEnd, Id = since }; // all pages show one state
+                }
             }
 
             IAsyncEnumerator<Change> changes = WatchAsync(watch with { Since = since }, cancellationToken)
@@ -189,7 +195,8 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         string values = watch.IncludeValues ? "" : "&values=false";
         string key = watch.Key is null ? "" : $"&key={Keys.Escape(watch.Key)}";
         string prefix = string.IsNullOrEmpty(watch.Prefix) ? "" : $"&prefix={Keys.Escape(watch.Prefix)}";
-        return live + values + key + prefix;
+        string batches = watch.ReportBatchEnds ? "&batches=true" : "";
+        return live + values + key + prefix + batches;
     }
 
     private static void Check(WatchOptions watch)
@@ -387,6 +394,11 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             }
 
             string id = body.Id ?? throw EntryBody.Missing("id");
+            if (body.BatchEnd)
+            {
+                return new Line(LineKind.Change, new Change { Kind = ChangeKind.BatchEnd, Id = id });
+            }
+
             if (body.Key is not { } key)
             {
                 return new Line(LineKind.Position, new Change { Kind = ChangeKind.Position, Id = id });

@@ -234,4 +234,16 @@ internal static partial class NodeLog
 
     [LoggerMessage(71, LogLevel.Information, "This node replays the log of the witness {Witness}, after {Applied}")]
     public static partial void Replaying(this ILogger log, string witness, LogPosition applied);
+
+    [LoggerMessage(72, LogLevel.Warning, "This primary acknowledges no writes: {Reason}")]
+    public static partial void WritesWaitForDisk(this ILogger log, string reason);
+
+    [LoggerMessage(73, LogLevel.Information, "Writes no longer wait for a second disk")]
+    public static partial void WritesGoOn(this ILogger log);
+
+    [LoggerMessage(74, LogLevel.Warning, "The cluster's time is open: {Reason}")]
+    public static partial void TimeIsOpen(this ILogger log, string reason);
+
+    [LoggerMessage(75, LogLevel.Information, "The clocks agree on the cluster's time again")]
+    public static partial void TimeIsKnown(this ILogger log);
 }

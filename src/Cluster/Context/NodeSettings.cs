@@ -29,6 +29,9 @@ public sealed record NodeSettings : IClusterSettings
     public int MinInSync { get; init; } = 1;
 
     /// <inheritdoc/>
+    public bool AllowsOneDisk { get; init; }
+
+    /// <inheritdoc/>
     public long DataMaxBytes { get; init; }
 
     /// <inheritdoc/>

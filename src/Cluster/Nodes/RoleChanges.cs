@@ -145,6 +145,12 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
             if (roleManager.Role == NodeRole.Cache)
             {
                 await AskForReleaseAsWitnessAsync(view, others);
+
+                // If the witness stays in the view, only a new secondary can relieve it.
+                if (!others.Any(other => other is { CanTakeRole: true } && other.Id != view.Primary))
+                {
+                    return;
+                }
             }
             else if (roleManager.Primary is not { } primary)
             {
@@ -161,7 +167,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     }
 
     // If most voters stop, this node keeps its role, and writes wait for its return. Otherwise the last node would
-    // acknowledge writes that only it has, and a majority that starts again without it could not go on.
+    // be alone in sync, and a majority that starts again without it could not go on.
     private bool CanVotersSpareThisNode(PingReply?[] others)
     {
         int voters = context.Services.Voters().Voters.Length;

@@ -46,7 +46,7 @@ public sealed record VoterState(
 )
 {
     /// <summary>The format that this version writes.</summary>
-    public const int CurrentFormat = 3;
+    public const int CurrentFormat = 4;
 
     /// <summary>The oldest format that this version reads. It has only the membership and the view.</summary>
     public const int OldestFormat = 1;

@@ -46,7 +46,12 @@ internal static class Election
 
         long epoch = nodes.Max(static node => node.HighestEpoch) + 1;
         MasterId? learner = ranked.ElementAtOrDefault(1)?.Id;
-        var view = new MasterView(epoch, timeline, ranked[0].Id, learner, OtherInSync: false, ClusterIdentity: cluster);
+        var view = new MasterView(epoch, timeline, ranked[0].Id, learner, OtherInSync: false, ClusterIdentity: cluster)
+        {
+            // Restored data is on one disk anyway, and its copy can take long.
+            NeedsTwoDisks =
+                !ranked[0].HasReplicatedData && WitnessPolicy.CountVoters(nodes) >= VoterReport.MinToSpareOne,
+        };
         string? learnerReason = learner is null ? null : ExplainFirst(ranked[1..]);
         return new ViewChange(view, $"the cluster had no masters, and {ExplainFirst(ranked)}", learnerReason);
 

@@ -43,6 +43,16 @@ internal static class FailoverPolicy
             return new FailoverDecision(conflict, detector);
         }
 
+        // This waits for a healthy primary, so that it delays no failover.
+        bool needsTwoDisks = WitnessPolicy.NeedsTwoDisks(view, detector.RecentReplies);
+        bool isHealthy = detector.Replies.GetValueOrDefault(view.Primary.Name)?.Id == view.Primary;
+        if (needsTwoDisks != view.NeedsTwoDisks && isHealthy && !view.InSyncSet.Any(detector.IsGone))
+        {
+            MasterView next = view with { Epoch = view.Epoch + 1, NeedsTwoDisks = needsTwoDisks };
+            string reason = needsTwoDisks ? "writes now need two disks" : "there are fewer than three voters";
+            return new FailoverDecision(new ViewChange(next, reason), detector);
+        }
+
         // Missed pings remove neither of two masters. They only start a comparison, whose loser is then gone.
         if (view.OtherInSync && !view.InSyncSet.Any(detector.IsGone))
         {
@@ -155,8 +165,8 @@ internal static class FailoverPolicy
                 return FailoverDecision.KeepView(detector);
             }
 
-            return WitnessPolicy.FindReasonToDrop(witness, detector) is { } reason
-                ? new FailoverDecision(WitnessPolicy.Drop(view, reason), detector)
+            return WitnessPolicy.Review(view, detector, settings) is { } change
+                ? new FailoverDecision(change, detector)
                 : DecideAboutOtherMaster(view, detector, settings);
         }
 

@@ -6,8 +6,8 @@ namespace Diststore.Cluster.Registry;
 
 /// <summary>
 /// Delays a view that takes the second disk from a primary, while most voters have no running node. A voter answers
-/// seconds before its node has joined, and for a moment after that node has stopped. Its vote must not store a view in
-/// which writes are on one disk only because that very node is away. Registry scheduler only.
+/// seconds before its node has joined, and for a moment after that node has stopped. Its vote must not store a view that
+/// lacks a witness only because that very node is away. No witness can be added later. Registry scheduler only.
 /// </summary>
 /// <param name="transport">Knows the members.</param>
 /// <param name="ping">Pings a node without a write. Returns null if it does not reply.</param>
@@ -48,7 +48,7 @@ internal sealed class LonePrimaryDelay(
             return false; // a new registry does not know yet how many voters there are
         }
 
-        int voters = detector.RecentReplies.Max(static reply => reply.Voters?.Voters.Length) ?? 0;
+        int voters = WitnessPolicy.CountVoters(detector.RecentReplies);
         if (voters < VoterReport.MinToSpareOne)
         {
             return true;

@@ -192,9 +192,8 @@ public sealed class MasterRegistry : IRegistry
         }
 
         await AwaitFirstRoundAsync();
-        return await HasWrittenAsync(view.Primary)
-            ? await ReplaceAsync(stored, WitnessPolicy.RenewOrDrop(view, reason, _detector))
-            : view;
+        ViewChange? change = WitnessPolicy.Review(view, _detector, _settings(), reason);
+        return change is not null && await HasWrittenAsync(view.Primary) ? await ReplaceAsync(stored, change) : view;
     }
 
     /// <inheritdoc/>
@@ -213,6 +212,7 @@ public sealed class MasterRegistry : IRegistry
         }
 
         MasterView next = view with { Epoch = epoch + 1, OtherInSync = true, Witness = null };
+        next = next with { NeedsTwoDisks = WitnessPolicy.NeedsTwoDisks(next, _detector.RecentReplies) };
         return await ReplaceAsync(stored, new ViewChange(next, "the learner is in sync"));
     }
 

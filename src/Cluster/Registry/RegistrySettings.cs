@@ -8,6 +8,9 @@ namespace Diststore.Cluster.Registry;
 /// </param>
 public sealed record RegistrySettings(int MinInSync = 1, TimeSpan RestartGrace = default)
 {
+    /// <summary>The setting <c>Masters:AllowOneDisk</c>.</summary>
+    public bool AllowsOneDisk { get; init; }
+
     /// <summary>The timeout of a call between nodes. The registry's own timeouts follow from it.</summary>
     public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(1);
 

@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -29,45 +30,65 @@ internal static class WitnessPolicy
         return new Witness(node.Id, Former: staysPrimary ? view.Other! : view.Primary, LogId: view.Epoch + 1);
     }
 
-    /// <summary>Returns the view without its witness. The primary must just have written.</summary>
-    public static ViewChange Drop(MasterView view, string reason) =>
-        new(view with { Epoch = view.Epoch + 1, Witness = null, RestartGrace = null }, reason);
-
     /// <summary>
-    /// Answers a primary that has lost the witness. If that has restarted and is back, it still has its log, so the
-    /// primary tries again in a new view.
+    /// Returns the change that the witness of a view needs, or null. The primary must just have written.
     /// </summary>
-    public static ViewChange RenewOrDrop(MasterView view, string reason, FailureDetector detector) =>
-        detector.FindByStore(view.Witness!.Node) is { IsLeaving: false } back && back.Id != view.Witness.Node
-            ? new(
-                view with
-                {
-                    Epoch = view.Epoch + 1,
-                    Witness = view.Witness with { Node = back.Id },
-                },
-                "the witness is back"
-            )
-            : Drop(view, reason);
-
-    /// <summary>Returns why the witness of a view whose primary works is of no use, or null.</summary>
-    public static string? FindReasonToDrop(Witness witness, FailureDetector detector)
+    /// <param name="view">A view with a witness that is not recovering.</param>
+    /// <param name="detector">The observations.</param>
+    /// <param name="settings">The settings.</param>
+    /// <param name="trouble">Why the primary cannot write through the witness, if it has said so.</param>
+    public static ViewChange? Review(
+        MasterView view,
+        FailureDetector detector,
+        RegistrySettings settings,
+        string? trouble = null
+    )
     {
-        if (!detector.Members.Contains(witness.Node.Name) || HasOtherStore(witness.Node))
+        Witness witness = view.Witness!;
+        MasterView next = view with { Epoch = view.Epoch + 1 };
+
+        // A witness that has restarted still has its log.
+        if (detector.FindByStore(witness.Node) is { IsLeaving: false } back && back.Id != witness.Node)
         {
-            return $"the witness {witness.Node.Name} is lost";
+            return new ViewChange(next with { Witness = witness with { Node = back.Id } }, "the witness is back");
         }
 
-        if (HasOtherStore(witness.Former))
+        bool hasLostLog = HasOtherStore(witness.Node, detector);
+        if (hasLostLog || !detector.Members.Contains(witness.Node.Name))
         {
-            return $"the former master {witness.Former.Name} has lost its store";
+            trouble = $"the witness {witness.Node.Name} is lost";
         }
 
-        bool hasFailed = detector.FindByStore(witness.Former)?.Learner is { HasFailedReplay: true };
-        return hasFailed ? $"{witness.Former.Name} cannot replay the log of the witness {witness.Node.Name}" : null;
+        // Only the witness's log has the second copy of the latest writes. So it stays until a secondary has them.
+        bool stays = view.NeedsTwoDisks && !settings.AllowsOneDisk && !hasLostLog;
+        if (trouble is not null && !stays)
+        {
+            return new ViewChange(next with { Witness = null, RestartGrace = null }, trouble);
+        }
 
-        bool HasOtherStore(MasterId node) =>
-            detector.Replies.TryGetValue(node.Name, out PingReply? reply) && reply.Id.StoreId != node.StoreId;
+        // Writes wait now, so a learner must not wait for the stopped master.
+        if (trouble is not null && view.RestartGrace is not null)
+        {
+            return new ViewChange(next with { RestartGrace = null }, $"the restart grace has ended: {trouble}");
+        }
+
+        return FindWhyBaseIsLost(witness, detector) is { } reason
+            ? new ViewChange(next with { Witness = witness with { LacksBase = true } }, reason)
+            : null;
     }
+
+    /// <summary>Returns what <see cref="MasterView.NeedsTwoDisks"/> should be, judging by these replies.</summary>
+    public static bool NeedsTwoDisks(MasterView view, IEnumerable<PingReply> replies) =>
+        CountVoters(replies) switch
+        {
+            0 => view.NeedsTwoDisks,
+            < VoterReport.MinToSpareOne => false,
+            _ => view.NeedsTwoDisks || view.Partner is not null,
+        };
+
+    /// <summary>Returns the number of voters; zero if no voter is among the replies.</summary>
+    public static int CountVoters(IEnumerable<PingReply> replies) =>
+        replies.Select(static reply => reply.Voters).MaxBy(static voters => voters?.Number)?.Voters.Length ?? 0;
 
     /// <summary>
     /// Returns the view in which the former master replays the log; null if it does so already, or if it or the witness
@@ -77,7 +98,7 @@ internal static class WitnessPolicy
     public static ViewChange? StartRecovery(MasterView view, FailureDetector detector)
     {
         if (
-            view.Witness is not { } witness
+            view.Witness is not { LacksBase: false } witness
             || detector.FindByStore(witness.Former) is not { } former
             || detector.FindByStore(witness.Node) is not { } node
         )
@@ -110,24 +131,47 @@ internal static class WitnessPolicy
     /// </summary>
     public static bool MayRecover(MasterView view, IReadOnlyCollection<PingReply> replies, CommittedLog? committed)
     {
-        PingReply? former = replies.FirstOrDefault(reply => reply.Id.StoreId == view.Witness?.Former.StoreId);
+        PingReply? former = replies.FirstOrDefault(reply => reply.Id.StoreId == view.Witness?.Base?.StoreId);
         bool lacksWrites = FindRecovered(view, replies) is { } done && committed?.IsMissingIn(done, view) == true;
         bool hasWitness = replies.Any(reply => view.IsWitness(reply.Id));
         return hasWitness && former is { Learner: not { HasFailedReplay: true } } && !lacksWrites;
     }
 
+    private static string? FindWhyBaseIsLost(Witness witness, FailureDetector detector)
+    {
+        if (witness.Base is not { } former)
+        {
+            return null;
+        }
+
+        if (HasOtherStore(former, detector))
+        {
+            return $"the former master {former.Name} has lost its store";
+        }
+
+        bool hasFailed = detector.FindByStore(former)?.Learner is { HasFailedReplay: true };
+        return hasFailed ? $"{former.Name} cannot replay the log of the witness {witness.Node.Name}" : null;
+    }
+
+    private static bool HasOtherStore(MasterId node, FailureDetector detector) =>
+        detector.Replies.TryGetValue(node.Name, out PingReply? reply) && reply.Id.StoreId != node.StoreId;
+
     // A failover does not wait for the other nodes, so their earlier replies count too. A cache-only node may vanish at
-    // any time. The last three criteria prefer the node that is least likely to become the learner.
+    // any time. If a voter is the witness, its crash may also end the voters' majority, which a new secondary needs. The
+    // last three criteria prefer the node that is least likely to become the learner.
     private static PingReply? Choose(MasterView view, MasterId primary, FailureDetector detector) =>
         detector
             .RecentReplies.Where(node => view.InSyncSet.All(master => master.Name != node.Id.Name))
             .Where(node => view.InSyncSet.All(master => master.StoreId != node.Id.StoreId))
-            .Where(static node => !node.IsCacheOnly && node.Disk.Space == DiskSpace.Enough)
-            .OrderBy(node => !detector.Replies.ContainsKey(node.Id.Name))
+            .Where(static node => !node.IsCacheOnly && node.Disk.Space != DiskSpace.Full)
+            .OrderBy(static node => node.Disk.Space)
+            .ThenBy(node => !detector.Replies.ContainsKey(node.Id.Name))
             .ThenBy(node => detector.MissedPingsOf(node.Id.Name))
             .ThenBy(static node => node.IsLeaving || node.IsStarting)
             .ThenBy(node => !node.HasContacted(primary))
             .ThenBy(static node => node.StepDownEpoch) // a node that has stepped down may limp
+            .ThenBy(static node => node.Details.FreeBytes < node.Disk.ReserveBytes + IWitnessLog.MaxBytes)
+            .ThenBy(static node => node.Voters is not null)
             .ThenBy(static node => node.IsEligible)
             .ThenBy(static node => node.Keys)
             .ThenByDescending(static node => node.Id.Name, StringComparer.Ordinal)

@@ -10,8 +10,13 @@ internal sealed class ClusterClock(TimeProvider time)
 {
     private volatile Anchor? _anchor;
 
-    /// <summary>False while the time is that of this machine's wall clock.</summary>
-    public bool HasAnchor => _anchor is not null;
+    /// <summary>
+    /// Says which clocks leave the time open, or is null. While it is open, <see cref="Now"/> is only a lower bound.
+    /// </summary>
+    public string? Doubt => _anchor?.Doubt;
+
+    /// <summary>The time, if it comes from a primary and is not in <see cref="Doubt"/>; otherwise null.</summary>
+    public DateTimeOffset? Certain => _anchor is { Doubt: null } ? Now : null;
 
     /// <summary>
     /// The time. On other nodes than the primary it is a lower bound, so a failover expires no entry early.
@@ -27,11 +32,11 @@ internal sealed class ClusterClock(TimeProvider time)
     /// <summary>
     /// Sets the time at a timestamp. The primary's time may be up to <paramref name="maxLag"/> later.
     /// </summary>
-    public void Set(DateTimeOffset then, long timestamp, TimeSpan maxLag = default) =>
-        _anchor = new Anchor(then, timestamp, maxLag);
+    public void Set(DateTimeOffset then, long timestamp, TimeSpan maxLag = default, string? doubt = null) =>
+        _anchor = new Anchor(then, timestamp, maxLag, doubt);
 
     /// <summary>Follows this machine's wall clock, until the next <see cref="Set"/>.</summary>
     public void UseWallClock() => _anchor = null;
 
-    private sealed record Anchor(DateTimeOffset Time, long Timestamp, TimeSpan MaxLag);
+    private sealed record Anchor(DateTimeOffset Time, long Timestamp, TimeSpan MaxLag, string? Doubt);
 }

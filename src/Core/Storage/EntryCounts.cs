@@ -12,6 +12,7 @@ public sealed class EntryCounts
     private readonly long[] _keys = new long[KeyCounts.Length];
     private long _entries;
     private long _liveBytes;
+    private long _historyBytes;
     private long _digest;
     private long _idempotencyRecords;
     private long _shortLivedRecords;
@@ -41,9 +42,14 @@ public sealed class EntryCounts
                 _keys[DatabasePrefixes.Count + database] += expires ? sign : 0;
             }
         }
-        else if (SystemKeys.IsPage(key) || SystemKeys.IsHistory(key))
+        else if (SystemKeys.IsPage(key))
         {
             _liveBytes += sign * liveBytes;
+        }
+        else if (SystemKeys.IsHistory(key))
+        {
+            _liveBytes += sign * liveBytes;
+            _historyBytes += sign * liveBytes;
         }
         else if (SystemKeys.IsIdempotencyRecord(key))
         {
@@ -64,6 +70,7 @@ public sealed class EntryCounts
             Entries = old.Entries + _entries,
             KeyCounts = new KeyCounts([.. _keys.Select((change, at) => old.KeyCounts.Values[at] + change)]),
             LiveBytes = old.LiveBytes + _liveBytes,
+            HistoryBytes = old.HistoryBytes + _historyBytes,
             Digest = old.Digest + _digest,
             Idempotency = next.Idempotency with { Count = old.Idempotency.Count + _idempotencyRecords },
             ShortIdempotency = next.ShortIdempotency with { Count = old.ShortIdempotency.Count + _shortLivedRecords },

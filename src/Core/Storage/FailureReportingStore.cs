@@ -110,6 +110,9 @@ internal sealed class FailureReportingStore(
     public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan) =>
         ObserveRead(inner.ScanHeadersAsync(scan), _listings);
 
+    public ValueTask<T> ReadInSnapshotAsync<T>(Func<IKeyReader, T> read) =>
+        ObserveRead(inner.ReadInSnapshotAsync(read), _listings);
+
     public ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes) =>
         ObserveRead(inner.ReadChangesAsync(since, maxBytes), _scans);
 

@@ -44,6 +44,15 @@ internal sealed class RequestAccess(KeyRights rights)
     /// <summary>Returns the keys that the request's access token may read.</summary>
     public static PrefixSet ReadableOf(HttpContext context) => Of(context)?.Rights.Readable ?? PrefixSet.All;
 
+    /// <summary>Returns the keys that the request's access token may write, by its role and its rules.</summary>
+    public static PrefixSet WritableOf(HttpContext context) =>
+        TokenPrincipal.Of(context) switch
+        {
+            null => PrefixSet.All,
+            { Role: >= TokenRole.Write } token => token.Keys.Writable,
+            _ => default,
+        };
+
     /// <summary>
     /// Returns the error for a request that reads a key outside of its access token's prefix, or null.
     /// </summary>

@@ -69,7 +69,7 @@ internal sealed partial class ChangeFeed(
             position = result.TokenAt(result.Through);
         }
 
-        return new FeedPage(Refusal: null, reply.Node, text, position, IsEmpty: result.Count == 0);
+        return new FeedPage(Refusal: null, reply.Node, text, position, IsEmpty: result.Count == 0, result.EndsBatch);
     }
 
     [LoggerMessage(1002, LogLevel.Error, "Skipped the change {Version} because it is not newer than {Position}.")]

@@ -86,6 +86,15 @@ internal sealed class ChangeFormat(bool isServerSentEvents)
         return Encoding.ASCII.GetBytes(text);
     }
 
+    /// <summary>Returns the message that the changes so far are whole batches, and end at that position.</summary>
+    public byte[] BatchEnd(ResumeToken position)
+    {
+        string json = $"{{\"id\":\"{position}\",\"batchEnd\":true}}";
+        return Encoding.ASCII.GetBytes(
+            isServerSentEvents ? $"id: {position}\nevent: batch-end\ndata: {json}\n\n" : $"{json}\n"
+        );
+    }
+
     /// <summary>
     /// Writes a change. <paramref name="value"/> is null for a deletion, or if the client wants no values.
     /// </summary>

@@ -38,9 +38,15 @@ internal sealed class ChangeStream(
     private long _lastSentAt = time.GetTimestamp();
     private FeedPage? _page; // reserved, and not yet sent
     private long _refusedBytes; // the size of the last page, if it did not fit
+    private bool _hasEndedBatch; // the last message, apart from heartbeats, was the end of a batch
+
+    /// <summary>True if the client has asked for a message at the ends of batches.</summary>
+    public bool MarksBatches { get; init; }
 
     /// <summary>The format that the client has asked for.</summary>
     public ChangeFormat Format { get; } = ChangeFormat.Of(context.Request);
+
+    private bool OwesBatchEnd => MarksBatches && !_hasEndedBatch;
 
     /// <summary>Reads the first page, without waiting for a change. Its outcome decides the status code.</summary>
     public async Task<FeedPage> StartAsync(CancellationToken cancellationToken)
@@ -112,7 +118,7 @@ internal sealed class ChangeStream(
         {
             TimeSpan untilHeartbeat = options.ChangeHeartbeat - time.GetElapsedTime(_lastSentAt);
             timeout = untilHeartbeat.AtLeast(MinTimeout);
-            wait = timeout.AtMost(ChangesQuery.MaxWait);
+            wait = OwesBatchEnd ? TimeSpan.Zero : timeout.AtMost(ChangesQuery.MaxWait);
         }
 
         long startedAt = time.GetTimestamp();
@@ -127,7 +133,7 @@ internal sealed class ChangeStream(
         FeedPage page = await read;
         KeepIfFits(page);
         bool returnedEarly = wait > MinWait && time.GetElapsedTime(startedAt) < MinWait;
-        return !page.IsEmpty || returnedEarly;
+        return !page.IsEmpty || returnedEarly || (OwesBatchEnd && !page.EndsBatch);
     }
 
     private Task<FeedPage> ReadAsync(TimeSpan wait) =>
@@ -155,12 +161,19 @@ internal sealed class ChangeStream(
         if (_page is { Text.Length: > 0 })
         {
             await _page.Text.SendAsync(context.Response.BodyWriter);
+            _hasEndedBatch = false;
             _lastSentAt = time.GetTimestamp();
         }
         else if (time.GetElapsedTime(_lastSentAt) >= options.ChangeHeartbeat)
         {
             await context.Response.BodyWriter.WriteAsync(Format.Heartbeat(_position));
             _lastSentAt = time.GetTimestamp();
+        }
+
+        if (OwesBatchEnd && _page is { EndsBatch: true })
+        {
+            await context.Response.BodyWriter.WriteAsync(Format.BatchEnd(_position));
+            _hasEndedBatch = true;
         }
 
         _page = null;

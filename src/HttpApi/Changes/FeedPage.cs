@@ -10,7 +10,15 @@ namespace Diststore.HttpApi.Changes;
 /// <param name="Text">The formatted changes.</param>
 /// <param name="Next">The position of a stream that has sent this page.</param>
 /// <param name="IsEmpty">True if the read has succeeded and found no change.</param>
-internal sealed record FeedPage(Refusal? Refusal, string Node, ChunkedBuffer Text, ResumeToken Next, bool IsEmpty)
+/// <param name="EndsBatch">See <see cref="ChangesResult.EndsBatch"/>.</param>
+internal sealed record FeedPage(
+    Refusal? Refusal,
+    string Node,
+    ChunkedBuffer Text,
+    ResumeToken Next,
+    bool IsEmpty,
+    bool EndsBatch = false
+)
 {
     /// <summary>
     /// Returns the bytes that a stream reserves to send this page. They include its garbage, as far as the largest page

@@ -35,7 +35,8 @@ export function History({ place, name, entry }) {
   /** @param {Former} former */
   const restore = former => {
     const work = async () => {
-      await replace(name, entry, { body: dataOf(former), contentType: former.contentType }).catch(error => {
+      const whole = former.value === undefined ? await readFormer(name, former.version) : former;
+      await replace(name, entry, { body: dataOf(whole), contentType: former.contentType }).catch(error => {
         throw error.status === 412
           ? new ApiError(412, error.type, 'another client has changed this key meanwhile')
           : error;
@@ -62,7 +63,7 @@ export function History({ place, name, entry }) {
         <p><time>${moment(time)}</time> <b>${what}</b> <span class="soft">version ${version}</span></p>
         <${Difference} before=${textOfFormer(former)} after=${deleted ? '' : after} former=${former} />
         ${
-          typeof former?.value === 'string' &&
+          former?.kept &&
           mayWrite(name) &&
           html`<${Button} place=${place} obstacle=${obstacle} run=${() => restore(former)}>
             Return to ${former.version}
@@ -80,12 +81,20 @@ export function History({ place, name, entry }) {
 }
 
 /** @param {Former} former */
+// A history lacks the long values.
+async function readFormer(name, version) {
+  const { keys } = await askPrimary(`/v1/history/${encodeURIComponent(name)}?version=${version}`);
+  const former = keys[0]?.records[0]?.former;
+  if (former?.value === undefined) throw new ApiError(404, null, 'that value has just left the history');
+  return former;
+}
+
 const dataOf = former => Uint8Array.from(atob(former.value ?? ''), character => character.charCodeAt(0));
 
 /** Returns '' for an absent key, and null if the value is no text or was not kept. @param {Former | null} former */
 function textOfFormer(former) {
   if (!former) return '';
-  const text = former.value === null ? null : textOf(dataOf(former), former.contentType, true);
+  const text = former.value === undefined ? null : textOf(dataOf(former), former.contentType, true);
   return text && pretty(text, former.contentType);
 }
 
@@ -96,7 +105,7 @@ function Difference({ before, after, former }) {
   if (lines?.length === 0) return html`<p class="soft">The text is the same.</p>`;
   if (lines) return html`<pre tabindex="0">${lines.map(([tag, line]) => html`<${tag}>${line}<//>`)}</pre>`;
   const replaced =
-    former && `It replaced ${bytes(former.size)}${former.value === null ? ', which were not kept' : ''}.`;
+    former && `It replaced ${bytes(former.size)}${former.kept ? '' : ', which are not available'}.`;
   return html`<p class="soft">No difference can be shown. ${replaced}</p>`;
 }
 

@@ -115,7 +115,10 @@ function describe(name, cluster, process) {
     const label = `${isWitness ? 'witness' : 'syncing'}, ${percent(Math.floor(done * 100) / 100)}`;
     return { kind: 'learner', label, text: isWitness ? 'witness, syncing' : 'syncing', done };
   }
-  if (isWitness) return { kind: 'learner', label: 'witness', text: `witness for ${masters.formerMaster}, ${reads}` };
+  if (isWitness) {
+    const role = masters.formerMaster ? `witness for ${masters.formerMaster}` : 'witness';
+    return { kind: 'learner', label: 'witness', text: `${role}, ${reads}` };
+  }
   const label = node.role === 'cache' ? null : node.role;
   return { kind: node.role, label, text: `${label ?? 'cache node'}, ${reads}` };
 }

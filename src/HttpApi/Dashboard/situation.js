@@ -117,7 +117,8 @@ const namesAre = list => `${names(list)} ${list.length > 1 ? 'are' : 'is'}`;
 function describeDisks({ primary, secondary, witness, formerMaster }) {
   if (secondary) return '';
   if (!witness) return ` Writes are on one disk, that of ${primary}.`;
-  return ` Each write is on two disks: that of ${primary}, and that of ${witness}, the witness for ${formerMaster}.`;
+  const role = formerMaster ? `the witness for ${formerMaster}.` : `the witness. Only ${primary} has the older data.`;
+  return ` Each write is on two disks: that of ${primary}, and that of ${witness}, ${role}`;
 }
 
 function describeSlowDisks(stats, masterNames) {

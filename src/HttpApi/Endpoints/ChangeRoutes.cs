@@ -38,8 +38,14 @@ internal sealed class ChangeRoutes(
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> parameters = [null, null, null, null, null];
-        if (!target.TryGetParameters(["since", "live", "prefix", "key", "values"], parameters, out string? problem))
+        Span<string?> parameters = [null, null, null, null, null, null];
+        if (
+            !target.TryGetParameters(
+                ["since", "live", "prefix", "key", "values", "batches"],
+                parameters,
+                out string? problem
+            )
+        )
         {
             return Problems.WriteBadRequestAsync(context, problem);
         }
@@ -49,6 +55,7 @@ internal sealed class ChangeRoutes(
         string? prefix = parameters[2];
         string? key = parameters[3];
         string? values = parameters[4]?.ToLowerInvariant();
+        string? batches = parameters[5]?.ToLowerInvariant();
         if (
             !TryGetSince(context.Request, sinceText, out ResumeToken since, out problem)
             || !TryGetFilter(prefix, key, values, out ChangeFilter filter, out problem)
@@ -62,12 +69,21 @@ internal sealed class ChangeRoutes(
             return Problems.WriteBadRequestAsync(context, "the parameter live takes true or false");
         }
 
+        if (batches is not (null or "true" or "false"))
+        {
+            return Problems.WriteBadRequestAsync(context, "the parameter batches takes true or false");
+        }
+
         if (NarrowToTokenPrefix(context, ref filter) is { } denied)
         {
             return Problems.WriteAsync(context, denied);
         }
 
-        return ServeWithinLimitsAsync(context, since, filter, isLive: live != "false");
+        var stream = new ChangeStream(context, since, filter, _feed, scheduler, options, limits, time)
+        {
+            MarksBatches = batches == "true",
+        };
+        return ServeWithinLimitsAsync(context, stream, isLive: live != "false");
     }
 
     // Limits the filter to the keys that the request's access token may read. Returns an error if the access token may
@@ -151,7 +167,7 @@ internal sealed class ChangeRoutes(
         return false;
     }
 
-    private async Task ServeWithinLimitsAsync(HttpContext context, ResumeToken since, ChangeFilter filter, bool isLive)
+    private async Task ServeWithinLimitsAsync(HttpContext context, ChangeStream stream, bool isLive)
     {
         if (Interlocked.Increment(ref _openStreams) > limits.MaxWatchers)
         {
@@ -175,7 +191,7 @@ internal sealed class ChangeRoutes(
 
         try
         {
-            await WatchAsync(context, since, filter, isLive);
+            await WatchAsync(context, stream, isLive);
         }
         catch (OperationCanceledException)
         {
@@ -194,13 +210,12 @@ internal sealed class ChangeRoutes(
         }
     }
 
-    private async Task WatchAsync(HttpContext context, ResumeToken since, ChangeFilter filter, bool isLive)
+    private async Task WatchAsync(HttpContext context, ChangeStream stream, bool isLive)
     {
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(
             context.RequestAborted,
             lifetime.ApplicationStopping
         );
-        var stream = new ChangeStream(context, since, filter, _feed, scheduler, options, limits, time);
         FeedPage first = await stream.StartAsync(ended.Token);
         if (first.Refusal is { } refusal)
         {

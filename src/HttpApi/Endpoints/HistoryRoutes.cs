@@ -1,10 +1,11 @@
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Authorization;
 using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
-using Diststore.Redis.Commands.History;
 using Diststore.Server.Calls;
 using Microsoft.AspNetCore.Http;
 
@@ -15,10 +16,25 @@ internal sealed class HistoryRoutes(RedisRoutes queries, WriteCalls writes)
 {
     private const int DefaultLimit = 100;
 
-    public Task ShowKeyAsync(HttpContext context, RequestTarget target) =>
-        target.TryGetKey(out string key, out string? problem) && target.HasNoParameters(out problem)
-            ? queries.RespondAsync(context, new ReadHistory(key, IsKey: true))
-            : Problems.WriteBadRequestAsync(context, problem);
+    public Task ShowKeyAsync(HttpContext context, RequestTarget target)
+    {
+        string?[] parameters = [null];
+        if (
+            !target.TryGetKey(out string key, out string? problem)
+            || !target.TryGetParameters(["version"], parameters, out problem)
+        )
+        {
+            return Problems.WriteBadRequestAsync(context, problem);
+        }
+
+        if (parameters[0] is { } version && !LogPosition.TryParse(version, out _))
+        {
+            return Problems.WriteBadRequestAsync(context, "the parameter version takes a version, like 3-141");
+        }
+
+        var query = new ReadHistory(key, IsKey: true, RequestAccess.WritableOf(context), Version: parameters[0]);
+        return queries.RespondAsync(context, query);
+    }
 
     public Task ShowPrefixAsync(HttpContext context, RequestTarget target)
     {
@@ -34,7 +50,10 @@ internal sealed class HistoryRoutes(RedisRoutes queries, WriteCalls writes)
         string prefix = parameters[0] ?? "";
         return RequestAccess.NarrowToTokenPrefix(context, ref prefix) is { } denied
             ? Problems.WriteAsync(context, denied)
-            : queries.RespondAsync(context, new ReadHistory(prefix, IsKey: false, parameters[1], limit));
+            : queries.RespondAsync(
+                context,
+                new ReadHistory(prefix, IsKey: false, RequestAccess.WritableOf(context), parameters[1], limit)
+            );
     }
 
     public async Task ForgetAsync(HttpContext context, RequestTarget target)
@@ -45,14 +64,8 @@ internal sealed class HistoryRoutes(RedisRoutes queries, WriteCalls writes)
             return;
         }
 
-        var request = new CommandRequest(
-            [
-                [new ForgetHistory(key)],
-            ],
-            writes.NewToken()
-        );
         RequestWait wait = writes.BeginWrite(context.GetClient());
-        WriteResult result = (await writes.RepeatAsync(request, wait, context.RequestAborted)).Result;
+        WriteResult result = await writes.RunAsync(new ForgetHistory(key), wait, context.RequestAborted);
         await ResponseWriter.WriteAsync(context, result, requestedNode: null, static (context, _) =>
             Results.NoContent().ExecuteAsync(context)
         );

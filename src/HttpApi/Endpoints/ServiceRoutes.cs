@@ -151,7 +151,7 @@ internal sealed class ServiceRoutes(IClusterAdmin nodes, IClusterStats stats, Ti
             Secondary: view.OtherInSync ? view.Other?.Name : null,
             Learner: view.OtherInSync ? null : view.Other?.Name,
             Witness: view.Witness?.Node.Name,
-            FormerMaster: view.Witness?.Former.Name,
+            FormerMaster: view.Witness is { LacksBase: false } witness ? witness.Former.Name : null,
             Recovering: view.Witness is { IsRecovering: true },
             availability.InSync,
             availability.IsWritable,

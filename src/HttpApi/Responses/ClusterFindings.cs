@@ -57,10 +57,10 @@ internal static class ClusterFindings
 
         if (masters is { Writable: true, Witness: { } witness })
         {
-            yield return new(
-                $"each write is on two disks: {witness} is the witness, from which {masters.FormerMaster} can recover if it keeps its disk",
-                ExpectedMasters: 2
-            );
+            string recovery = masters.FormerMaster is { } former
+                ? $"from which {former} can recover if it keeps its disk"
+                : $"but only {masters.Primary} has the older data";
+            yield return new($"each write is on two disks: {witness} is the witness, {recovery}", ExpectedMasters: 2);
         }
         else if (masters is { Writable: true, Secondary: null })
         {

@@ -15,19 +15,6 @@ internal sealed record ImmediateReply([property: Id(0)] byte[] Reply) : Command
     public override int SizeBytes => ArgumentOverheadBytes + Reply.Length;
 }
 
-/// <summary>Deletes stored keys, for a flush by pages.</summary>
-/// <param name="Keys">The keys.</param>
-/// <param name="Through">A key with a newer version stays.</param>
-[GenerateSerializer, Immutable, Alias("redis.deletekeys")]
-internal sealed record DeleteKeys([property: Id(0)] string[] Keys, [property: Id(1)] LogPosition Through) : Command
-{
-    public override string[] AllKeys => Keys;
-
-    public override CostClass Cost => CostClass.Light;
-
-    public int Evaluate(KeySpace keys) => Keys.Count(key => !(keys.VersionOf(key) > Through) && keys.Delete(key));
-}
-
 /// <summary>Stores the cluster's flags for keyspace events.</summary>
 [GenerateSerializer, Immutable, Alias("redis.seteventflags")]
 internal sealed record SetEventFlags([property: Id(0)] KeyEventMask Flags) : Command;

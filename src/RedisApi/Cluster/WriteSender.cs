@@ -116,10 +116,10 @@ internal sealed class WriteSender
                 }
             }
 
-            // A result without commands means that a PUBLISH must wait. A pipeline without a result was only left out.
+            // A result without commands means that the first one must wait. A pipeline without a result was only left out.
             if (outcome.Refusal is not null || result is not null)
             {
-                wait.OnFailed(outcome.Refusal ?? RefusalText.BacklogFull, isLarge);
+                wait.OnFailed(outcome.Refusal ?? result!.WaitReason, isLarge);
             }
 
             if (isLarge && outcome.IsBehindLargeWrite)

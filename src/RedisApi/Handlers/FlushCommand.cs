@@ -13,59 +13,26 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.RedisApi.Handlers;
 
 /// <summary>
-/// Executes one FLUSHDB or FLUSHALL, as one command. If that exceeds the limits of a large command, it lists the keys
-/// page by page, and deletes those that have not been written since the first page. The flush is complete when the
-/// client gets the reply: nothing goes on in the background. Not thread-safe.
+/// Executes one FLUSHDB or FLUSHALL. If it is too large for one command, this class continues it until all its keys have
+/// left the store, because reads could still find them. Not thread-safe.
 /// </summary>
 /// <param name="session">The client.</param>
 /// <param name="database">The database; null for all.</param>
-internal sealed partial class FlushCommand(Session session, int? database)
+internal sealed class FlushCommand(Session session, int? database)
 {
-    private readonly FlushStep _step = new(
-        database is { } number ? UnackedPops.IdPrefixOf(number) : "",
-        session.User.Keys.Writable,
-        After: "",
-        Database: database
-    )
-    {
-        Writer = session.User.TokenName,
-    };
-
-    private bool _mayHaveDeleted;
-    private LogPosition? _start; // the position of the first page
-
-    private RedisCalls Cluster => session.Services.Cluster;
-
     /// <summary>Writes the reply, or throws <see cref="CommandException"/>.</summary>
     public async ValueTask ExecuteAsync(byte[][] arguments, RespWriter reply)
     {
         Check(arguments);
-        CommandContext.Require(
-            session.Services.FlushSlots.Wait(TimeSpan.Zero),
-            Failure.NothingDone("too many flushes are in progress").Text
-        );
-        try
+        var flush = new Flush(database, session.User.Keys.Writable) { Writer = session.User.TokenName };
+        CommandResult result = (await session.Pipelines.SendAloneAsync(flush)).Results[0];
+        CommandContext.RequireNoError(Errors.TextOf(result));
+        if (Flush.Read(result.Reply!) is { } rest)
         {
-            if (!await TryInOneStepAsync())
-            {
-                await DeletePopsAsync();
-                foreach (string prefix in _step.StoredPrefixes)
-                {
-                    await DeleteKeysAsync(prefix);
-                }
-            }
+            await ContinueAsync(rest);
+        }
 
-            reply.Ok();
-        }
-        catch (CommandException error) when (_mayHaveDeleted)
-        {
-            LogEndedEarly(Cluster.Logger, error.Message);
-            throw Failure.Unknown("the flush has ended early, so some keys may be left; repeat it").ToException();
-        }
-        finally
-        {
-            session.Services.FlushSlots.Release();
-        }
+        reply.Ok();
     }
 
     private void Check(byte[][] arguments)
@@ -91,37 +58,12 @@ internal sealed partial class FlushCommand(Session session, int? database)
         CommandContext.RequireSyntax(isValid);
     }
 
-    private async Task<bool> TryInOneStepAsync()
+    // A step spares newer versions, so it may take effect at any time, and needs no client.
+    private async Task ContinueAsync(ContinueFlush step)
     {
-        try
-        {
-            PipelineResult result = await session.Pipelines.SendAloneAsync(_step with { DeletesKeys = true });
-            return result.Results[0].Reply is [(byte)'+', ..];
-        }
-        catch (CommandException error) when (!new Failure(error.Message).IsClusterFailure)
-        {
-            return false; // it has exceeded a limit, and has changed nothing
-        }
-    }
-
-    // Unacked pops are deleted before the keys. Otherwise a requeue could recreate a key that the listing misses. An
-    // earlier write with an unknown outcome could do that too, but ClientPipelines fences it before these pipelines.
-    private async Task DeletePopsAsync()
-    {
-        string after = "";
+        WriteSender writes = session.Services.Writes;
+        CommandResult? result;
         do
-        {
-            PipelineResult step = await session.Pipelines.SendAloneAsync(_step with { After = after });
-            after = Encoding.UTF8.GetString(step.Results[0].Reply!);
-        } while (after.Length > 0);
-    }
-
-    // A page spares newer versions, so it may take effect at any time, and needs no client. A page with only newer keys
-    // needs no write, so the flush is faster than the clients that add keys.
-    private async Task DeleteKeysAsync(string prefix)
-    {
-        var query = new ListQuery(prefix, After: null, ListQuery.MaxLimit, IsStrong: true);
-        while (!Cluster.Stopping.IsCancellationRequested)
         {
             // The commands behind the flush are dropped. Otherwise they would hold up their group for all this time.
             if (session.HasLeft())
@@ -129,42 +71,12 @@ internal sealed partial class FlushCommand(Session session, int? database)
                 session.Pipelines.Abandon();
             }
 
-            ListResult page = await Cluster.ListOrThrowAsync(query, client: null);
-            _start ??= page.Position;
-            string[] keys =
-            [
-                .. page.Keys.Where(key => key.Version <= _start).Select(static key => key.Key).Where(_step.Includes),
-            ];
-            if (keys is not [])
+            PipelineOutcome outcome = await writes.SendAsync([step], writes.Calls.BeginWrite(client: null));
+            result = outcome.Result?.Results[0];
+            if (result?.Status != CommandStatus.Ok || session.Services.Cluster.Stopping.IsCancellationRequested)
             {
-                await DeletePageAsync(new DeleteKeys(keys, _start.Value) { Writer = _step.Writer });
+                throw Failure.Unknown("the flush goes on, and reads can find old keys until it ends").ToException();
             }
-
-            if (page.Next is null)
-            {
-                return;
-            }
-
-            query = query with { After = Databases.SkipOtherDatabases(database, page.Next) };
-            await session.Services.YieldAsync();
-        }
-
-        throw Failure.NothingDone("this process stops").ToException();
+        } while (result is { Reply: not [] });
     }
-
-    private async Task DeletePageAsync(DeleteKeys delete)
-    {
-        WriteSender writes = session.Services.Writes;
-        PipelineOutcome outcome = await writes.SendAsync([delete], writes.Calls.BeginWrite(client: null));
-        string? error = outcome.Result is { } result ? Errors.TextOf(result.Results[0]) : outcome.Failure!.Text;
-        _mayHaveDeleted |= error is null || outcome.Failure is { IsUnknown: true };
-        CommandContext.RequireNoError(error);
-    }
-
-    [LoggerMessage(
-        1200,
-        LogLevel.Warning,
-        "A flush of a Redis client has ended before all keys were deleted: {Reason}"
-    )]
-    private static partial void LogEndedEarly(ILogger logger, string reason);
 }

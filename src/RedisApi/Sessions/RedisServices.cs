@@ -90,9 +90,6 @@ internal sealed class RedisServices
     /// <summary>False if the elements of blocking pops never return, as in Redis.</summary>
     public required bool RequeuesPops { get; init; }
 
-    /// <summary>Limits the flushes in progress to the number of databases. A further flush is refused.</summary>
-    public SemaphoreSlim FlushSlots { get; } = new(Databases.Count);
-
     /// <summary>The sessions of the open connections, by their ids.</summary>
     public ConcurrentDictionary<long, Session> Sessions { get; } = [];
 

@@ -1,5 +1,6 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
@@ -8,16 +9,13 @@ using Diststore.Core.Model.Writes;
 namespace Diststore.Server.Calls;
 
 /// <summary>
-/// Deletes keys by prefix: lists a page, and deletes its keys by ordinary transactions, on the condition that they
-/// still have their versions from before the first page. So a failover is only a pause, and no later write is deleted.
-/// Thread-safe.
+/// Deletes keys by prefix for HTTP clients, with one <see cref="DeletePage"/> after the other. A page deletes only the
+/// versions from before the first one. So a failover is only a pause, and no later write is deleted. Thread-safe.
 /// </summary>
-public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender)
+public sealed class PrefixDeleter(ClusterCalls cluster, WriteCalls writes)
 {
-    // Each running request holds a page in memory. The others wait, at most one for each connection.
+    // More requests would delay other writes for too long. The others wait, at most one for each connection.
     private const int MaxRunning = 16;
-
-    private const string BehindDatabases = DatabasePrefixes.Reserved + "\U0010FFFF";
 
     // A request that has deleted keys begins no page after this time, so that it ends before its client gives up.
     private static readonly TimeSpan MaxTime = TimeSpan.FromSeconds(2);
@@ -59,76 +57,39 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
     )
     {
         long began = cluster.Time.GetTimestamp();
-        int deleted = 0;
-        string? after = null;
-        LogPosition? start = null;
-        while (true)
+        var client = new CancellableClient(clientGone);
+        RequestWait wait = writes.BeginWrite(client);
+        if (!await wait.UntilAsync(writes.Abandoned.Of(clientGroup)))
         {
-            var query = new ListQuery(prefix, after, Math.Min(limit - deleted, ListQuery.MaxLimit), IsStrong: true);
-            Reply<ListResult> page = await cluster.ListAsync(query, new CancellableClient(clientGone));
-            if (page.IsRefused || clientGone.IsCancellationRequested)
-            {
-                return Failed(WriteOutcome.Unavailable, page.Refusal?.Text, deleted);
-            }
-
-            start ??= page.Value.Position;
-            clientGone = CancellationToken.None;
-            IEnumerable<Write> deletes = page
-                .Value.Keys.Where(listed => listed.Version <= start && !IsSpared(listed.Key))
-                .Select(static listed => new Write(listed.Key, Value: null, Condition: Condition.Is(listed.Version)));
-            WriteResult[] results = await SendAsync(deletes, Transaction.MaxOperations, clientGroup, writer);
-            deleted += results.Sum(static one =>
-                one.Results?.Count(static key => key.Outcome == WriteOutcome.Deleted) ?? 0
-            );
-            WriteResult[] failures = Array.FindAll(results, static one => !one.IsAcknowledged);
-            if (failures.Length > 0)
-            {
-                WriteResult worst = failures.MaxBy(static one => one.Outcome == WriteOutcome.Unknown);
-                return Failed(worst.Outcome, worst.Detail, deleted);
-            }
-
-            // Otherwise each request would read all keys of the other databases.
-            after = page.Value.Next;
-            if (IsSpared(after) && KeyOrder.Instance.Compare(after, BehindDatabases) < 0)
-            {
-                after = BehindDatabases;
-            }
-
-            bool isTimeUp = deleted > 0 && cluster.Time.GetElapsedTime(began) >= MaxTime;
-            if (after is null || deleted >= limit || isTimeUp)
-            {
-                LogPosition last = results.Select(static one => one.Version).Append(page.Value.Position).Max();
-                return new(new WriteResult(WriteOutcome.Done, last, page.Node), deleted, HasMore: after is not null);
-            }
+            return Failed(WriteOutcome.Unavailable, wait.Reason, deleted: 0);
         }
 
-        bool IsSpared(string? key) => DatabasePrefixes.AreSparedBy(prefix) && DatabasePrefixes.IsReserved(key);
-    }
-
-    // A key that has changed fails its whole transaction, whose deletes are then sent one by one.
-    private async Task<WriteResult[]> SendAsync(
-        IEnumerable<Write> deletes,
-        int perTransaction,
-        object clientGroup,
-        string? writer
-    )
-    {
-        WriteResult[][] results = await Task.WhenAll(deletes.Chunk(perTransaction).Select(SendChunkAsync));
-        return [.. results.SelectMany(static ofChunk => ofChunk)];
-
-        async Task<WriteResult[]> SendChunkAsync(Write[] chunk)
+        Reply<ListResult> start = await cluster.ListAsync(ListQuery.OfTotals, client);
+        if (start.IsRefused || clientGone.IsCancellationRequested)
         {
-            WriteResult result = await sender.SendAsync(
-                new Transaction(chunk, Conditions: [], Writer: writer),
-                clientGroup,
-                default
-            );
-            if (result.Outcome != WriteOutcome.ConditionFailed)
+            return Failed(WriteOutcome.Unavailable, start.Refusal?.Text, deleted: 0);
+        }
+
+        SparedKeys spared = DatabasePrefixes.AreSparedBy(prefix) ? SparedKeys.Reserved : SparedKeys.None;
+        PrefixDeletion? remaining = new([prefix], spared, start.Value.Position.Sequence);
+        int deleted = 0;
+        while (true)
+        {
+            var page = new DeletePage(remaining, Math.Min(limit - deleted, DeletePage.MaxLimit)) { Writer = writer };
+            WriteResult result = await writes.RunAsync(page, writes.BeginWrite(client: null), CancellationToken.None);
+            if (!result.IsAcknowledged)
             {
-                return [result];
+                return Failed(result.Outcome, result.Detail, deleted);
             }
 
-            return chunk.Length == 1 ? [] : await SendAsync(chunk, perTransaction: 1, clientGroup, writer);
+            (int count, remaining) = page.Read(result.Pipelines![0].Results[0].Reply!);
+            deleted += count;
+            bool isTimeUp = deleted > 0 && cluster.Time.GetElapsedTime(began) >= MaxTime;
+            if (remaining is null || deleted >= limit || isTimeUp)
+            {
+                LogPosition last = result.Version > start.Value.Position ? result.Version : start.Value.Position;
+                return new(result with { Version = last }, deleted, HasMore: remaining is not null);
+            }
         }
     }
 }

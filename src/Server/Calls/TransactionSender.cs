@@ -113,7 +113,11 @@ public sealed class TransactionSender
 
             FencedResult sent = await _coalescer.SendAsync(write, bytes, wait, out int index);
             WriteResult group = sent.Result;
-            if (group.OfTransaction(index) is { } own)
+            if (group.OfTransaction(index) is { Outcome: WriteOutcome.Unavailable } waiting)
+            {
+                wait.OnFailed(waiting.Detail, isLarge);
+            }
+            else if (group.OfTransaction(index) is { } own)
             {
                 // A record keeps no details of a refusal, so the primary evaluates such a write again.
                 if (own.IsAcknowledged || !own.IsReplay)

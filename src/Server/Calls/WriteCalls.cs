@@ -1,3 +1,4 @@
+using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
@@ -123,6 +124,31 @@ public sealed class WriteCalls
         }
 
         return FenceIfUnknown(request, isInDoubt ? Unanswered with { Detail = wait.Reason } : NotDone(wait));
+    }
+
+    /// <summary>
+    /// Runs one command for an HTTP client. If the command fails, which changes nothing, the outcome is
+    /// <see cref="WriteOutcome.Unavailable"/> with its error.
+    /// </summary>
+    public async Task<WriteResult> RunAsync(StoreCommand command, RequestWait wait, CancellationToken clientGone)
+    {
+        var request = new CommandRequest(
+            [
+                [command],
+            ],
+            NewToken()
+        );
+        WriteResult result = (await RepeatAsync(request, wait, clientGone)).Result;
+        if (!result.IsAcknowledged || result.Pipelines is [{ Results: [{ Status: CommandStatus.Ok }] }])
+        {
+            return result;
+        }
+
+        byte[]? error = result.Pipelines?.FirstOrDefault()?.Results.FirstOrDefault().Reply;
+        string detail = error is null
+            ? "the primary has not run it"
+            : Encoding.UTF8.GetString(error).Trim('-', '\r', '\n');
+        return result with { Outcome = WriteOutcome.Unavailable, Detail = detail };
     }
 
     /// <summary>Makes one attempt of a write whose client has set the position, and repeats the write itself.</summary>

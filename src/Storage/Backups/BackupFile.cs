@@ -34,9 +34,9 @@ internal readonly record struct DatedEntry(Entry Entry, DateTimeOffset OrderedAt
 internal static class BackupFile
 {
     /// <summary>Increase this if the format changes. Backups of unknown formats are refused.</summary>
-    public const int Format = 6;
+    public const int Format = 7;
 
-    private const int OldestFormat = 5; // it has no histories, and is otherwise the same
+    private const int OldestFormat = 5; // later formats only add kinds of system keys
 
     private const int MaxRowBytes = 1 << 30;
     private const int FirstBufferBytes = 1 << 20; // the buffer of a longer row grows while the row is read

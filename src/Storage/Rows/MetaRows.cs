@@ -14,11 +14,11 @@ namespace Diststore.Storage.Rows;
 internal static class MetaRows
 {
     /// <summary>Increase this if the layout of any row changes. Older releases then refuse the store.</summary>
-    public const int Format = 10;
+    public const int Format = 11;
 
     /// <summary>
-    /// The oldest format that opens. Format 9 lacks the witness at the end of the view's row, and its file. So such a
-    /// store needs only a new number.
+    /// The oldest format that opens. Format 9 lacks the witness at the end of the view's row, and its file. Formats 9 and
+    /// 10 lack the rows that <see cref="Read"/> finds missing, and the witness's last flag.
     /// </summary>
     public const int OldestFormat = 9;
 
@@ -34,6 +34,9 @@ internal static class MetaRows
 
     private static ReadOnlySpan<byte> View => "view"u8;
 
+    private static ReadOnlySpan<byte> AppliedAt => "time"u8;
+    private static ReadOnlySpan<byte> HistoryBytes => "history"u8;
+    private static ReadOnlySpan<byte> NeedsTwoDisks => "two-disks"u8;
     private static ReadOnlySpan<byte> Candidate => "candidate"u8;
 
     private static ReadOnlySpan<byte> Cursor => "cursor"u8;
@@ -94,6 +97,16 @@ internal static class MetaRows
             put(Groups, row.Written);
         }
 
+        if (state.AppliedAt is { } appliedAt && appliedAt != old?.AppliedAt)
+        {
+            put(AppliedAt, row.Clear().Long(appliedAt.UtcTicks).Written);
+        }
+
+        if (state.HistoryBytes != old?.HistoryBytes)
+        {
+            put(HistoryBytes, row.Clear().Long(state.HistoryBytes).Written);
+        }
+
         if (old is null || state.ClusterIdentity != old.ClusterIdentity)
         {
             put(ClusterIdentity, row.Clear().Id(state.ClusterIdentity).Written);
@@ -103,6 +116,7 @@ internal static class MetaRows
         {
             WriteView(row.Clear(), state.View);
             put(View, row.Written);
+            put(NeedsTwoDisks, row.Clear().Flag(state.View?.NeedsTwoDisks == true).Written);
         }
 
         if (old is null || state.Candidate != old.Candidate || state.CandidateEpoch != old.CandidateEpoch)
@@ -150,6 +164,15 @@ internal static class MetaRows
             state = state with { KeyCounts = ReadKeyCounts(groups) };
         }
 
+        if (Get(AppliedAt) is { } time)
+        {
+            state = state with { AppliedAt = new DateTimeOffset(new RowReader(time).Long(), TimeSpan.Zero) };
+        }
+
+        state = state with
+        {
+            HistoryBytes = Get(HistoryBytes) is { } bytes ? new RowReader(bytes).Long() : CountHistoryBytes(db),
+        };
         if (Get(ClusterIdentity) is { } cluster)
         {
             state = state with { ClusterIdentity = new RowReader(cluster).Id() };
@@ -157,7 +180,11 @@ internal static class MetaRows
 
         if (Get(View) is { Length: > 0 } view)
         {
-            state = state with { View = ReadView(view) with { ClusterIdentity = state.ClusterIdentity } };
+            bool needsTwoDisks = Get(NeedsTwoDisks) is { } flag && new RowReader(flag).Flag();
+            state = state with
+            {
+                View = ReadView(view) with { ClusterIdentity = state.ClusterIdentity, NeedsTwoDisks = needsTwoDisks },
+            };
         }
 
         if (Get(Candidate) is { } candidate)
@@ -179,6 +206,20 @@ internal static class MetaRows
         }
 
         return state;
+    }
+
+    // For a store of format 10. An error only ends the count, because a repair reads the state of damaged stores too.
+    private static long CountHistoryBytes(RocksDbHandle db)
+    {
+        long bytes = 0;
+        byte[] prefix = RowFormat.EncodeKey(SystemKeys.HistoryRecordPrefix);
+        using Iterator rows = db.Scan(ColumnFamily.Entries, new RocksDbReadOptions());
+        for (rows.Seek(prefix); rows.IsValid && rows.Key.StartsWith(prefix); rows.Next())
+        {
+            bytes += RowFormat.ReadRowMetadata(rows.Key.Length, rows.Row).LiveBytes;
+        }
+
+        return bytes;
     }
 
     private static void WriteSummary(RowWriter row, StoreState state)
@@ -263,7 +304,7 @@ internal static class MetaRows
     public static KeyCounts ReadKeyCounts(ReadOnlySpan<byte> row) =>
         new([.. row.ToArray().Chunk(sizeof(long)).Select(static count => new RowReader(count).Long())]);
 
-    // An empty row means no view. The view's ClusterIdentity is not written here, because it has a row of its own.
+    // An empty row means no view. The view's ClusterIdentity and NeedsTwoDisks have rows of their own.
     private static void WriteView(RowWriter row, MasterView? view)
     {
         if (view is not null)
@@ -281,7 +322,7 @@ internal static class MetaRows
             {
                 WriteMaster(row, witness.Node);
                 WriteMaster(row, witness.Former);
-                row.Long(witness.LogId).Flag(witness.IsRecovering);
+                row.Long(witness.LogId).Flag(witness.IsRecovering).Flag(witness.LacksBase);
             }
         }
     }
@@ -304,10 +345,8 @@ internal static class MetaRows
             return view;
         }
 
-        return view with
-        {
-            Witness = new Witness(ReadMaster(ref reader), ReadMaster(ref reader), reader.Long(), reader.Flag()),
-        };
+        var witness = new Witness(ReadMaster(ref reader), ReadMaster(ref reader), reader.Long(), reader.Flag());
+        return view with { Witness = witness with { LacksBase = !reader.Rest.IsEmpty && reader.Flag() } };
     }
 
     private static void WriteRestartGraceAndMaintenance(RowWriter row, MasterView view)

@@ -79,6 +79,7 @@ public sealed class AvailabilityTests
         ),
         (Healthy with { InSync = [A], Primary = PrimaryProblems.TooFewInSync }, WriteRefusal.TooFewInSync, ["a"]),
         (With(PrimaryProblems.Stalled), WriteRefusal.Stalled, ["a", "b"]),
+        (Healthy with { InSync = [A], Primary = PrimaryProblems.NoSecondDisk }, WriteRefusal.NoSecondDisk, ["a"]),
         (With(PrimaryProblems.QuotaReached), WriteRefusal.QuotaReached, ["a", "b"]),
         (With(PrimaryProblems.DiskLow), WriteRefusal.DiskLow, ["a", "b"]),
         (With(PrimaryProblems.IdempotencyFull), WriteRefusal.IdempotencyFull, ["a", "b"]),

@@ -165,7 +165,7 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [InlineData("long")]
     public async Task A_rollback_beyond_a_history_names_the_key_and_changes_nothing(string kind)
     {
-        await _client.PutAsync(Prefix + kind, new string('v', kind == "long" ? 100_000 : 1));
+        await _client.PutAsync(Prefix + kind, new string('v', kind == "long" ? (1 << 20) + 1 : 1));
         _time.Advance(TimeSpan.FromHours(1));
         await _client.PutAsync(Prefix + "other", "1");
         for (int i = 0; i < (kind == "trimmed" ? 21 : 1); i++)
@@ -257,11 +257,41 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_rollback_restores_a_long_file()
+    {
+        string dashboard = new('d', 1 << 20);
+        await _client.PutAsync(Prefix + "dashboard", dashboard);
+        _time.Advance(TimeSpan.FromHours(1));
+        await _client.PutAsync(Prefix + "dashboard", "broken");
+
+        await RunAsync(0, "rollback", "--prefix", Prefix, "--to", "10m", "--yes");
+
+        Assert.Equal([$"dashboard text/plain {dashboard}"], await EntriesAsync());
+    }
+
+    [Fact]
+    public async Task After_the_correction_of_a_clock_a_rollback_undoes_no_older_change()
+    {
+        await _client.PutAsync(Prefix + "a", "1");
+        await _client.PutAsync(Prefix + "b", "1");
+        _time.JumpWall(TimeSpan.FromMinutes(-10));
+        await _client.PutAsync("other", "1");
+        _time.Advance(TimeSpan.FromSeconds(40));
+        await _client.PutAsync(Prefix + "a", "2");
+
+        CliRun tooEarly = await RunAsync(1, "rollback", "--prefix", Prefix, "--to", "60s", "--yes");
+        await RunAsync(0, "rollback", "--prefix", Prefix, "--to", "30s", "--yes");
+
+        Assert.Contains("when the cluster's time was corrected", tooEarly.Error);
+        Assert.Equal(["a text/plain 1", "b text/plain 1"], await EntriesAsync());
+    }
+
+    [Fact]
     public async Task A_rollback_makes_a_key_permanent_again_that_has_got_an_expiry()
     {
         await _client.PutAsync(Prefix + "a", "good");
         _time.Advance(TimeSpan.FromHours(1));
-        await RunAsync(0, "touch", Prefix + "a", "--ttl", "10");
+        await RunAsync(0, "touch", Prefix + "a", "--ttl", "100");
         await _client.PutAsync(Prefix + "a", "bad");
         _time.Advance(TimeSpan.FromMinutes(1));
 

@@ -6,12 +6,12 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
-using Diststore.Redis.Commands.History;
 
 namespace Diststore.Tests.Common.Http;
 
@@ -209,9 +209,12 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
             return fixedAnswer;
         }
 
-        if (request is CommandRequest { Pipelines: [[ForgetHistory]] })
+        if (request is CommandRequest { Pipelines: [[StoreCommand command]] })
         {
-            return new WriteResult(WriteOutcome.Done, default, Name); // this store keeps no history
+            // This store keeps no history.
+            byte[] reply = command is DeletePage page ? Delete(page) : [];
+            var result = new PipelineResult([new CommandResult(CommandStatus.Ok, reply)], Versions: []);
+            return new WriteResult(WriteOutcome.Done, new LogPosition(1, _sequence), Name, Pipelines: [result]);
         }
 
         var pending = new WaitingWrite(request, Instruments);
@@ -335,6 +338,52 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
             ChangeReads.AddOrUpdate(query.Since.Position, 1, static (_, count) => count + 1);
             return result;
         }
+    }
+
+    private byte[] Delete(DeletePage page)
+    {
+        lock (_idempotencyRecords)
+        {
+            var states = Replicated.Values.ToDictionary(static entry => entry.Key, KeyState.Of);
+            var keys = new KeySpace(states, DateTimeOffset.UnixEpoch, TimeProvider.System, new Random(0))
+            {
+                FirstPosition = new LogPosition(1, _sequence + 1),
+                Store = new SortedKeys([.. Replicated.Values.OrderBy(static entry => entry.Key, KeyOrder.Instance)]),
+            };
+            byte[] reply = page.Evaluate(keys);
+            var builder = new BatchBuilder(keys, new LogPosition(1, _sequence), usage: default);
+            builder.AssignVersions();
+            foreach (Entry entry in builder.ToBatch()?.Entries ?? [])
+            {
+                Take(entry);
+            }
+
+            return reply;
+        }
+    }
+
+    private sealed class SortedKeys(Entry[] entries) : IKeyReader
+    {
+        public KeyCounts KeyCounts => throw new NotSupportedException();
+
+        public KeyState Read(string key, bool needsValue) => throw new NotSupportedException();
+
+        public HeaderPage ScanHeaders(HeaderScan scan)
+        {
+            EntryHeader[] found =
+            [
+                .. entries
+                    .Where(entry => entry.Key.StartsWith(scan.Prefix, StringComparison.Ordinal))
+                    .Where(entry => KeyOrder.Instance.Compare(entry.Key, scan.After) > 0)
+                    .Select(EntryHeader.Of),
+            ];
+            string? next = found.Length > scan.MaxKeys ? found[scan.MaxKeys - 1].Key : null;
+            return new HeaderPage([.. found.Take(scan.MaxKeys)], next, Applied: default);
+        }
+
+        public List<string> ReadLongest(byte type, string prefix, int limit) => throw new NotSupportedException();
+
+        public void Dispose() { }
     }
 
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default)

@@ -39,7 +39,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     public Func<ListQuery, Task?>? BeforeList { get; init; }
 
     /// <summary>Gets all requests but those without a position, such as probes.</summary>
-    public Func<CommandRequest, Task<WriteResult>>? OnWrite { get; init; }
+    public Func<CommandRequest, Task<WriteResult>>? OnWrite { get; set; }
 
     /// <summary>Gets the transactions and their groups.</summary>
     public Func<WriteRequest, Task<WriteResult>>? OnTransactions { get; set; }

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Text;
 using Diststore.Cluster.Context;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
@@ -478,7 +479,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
             await _server.Node.WriteAsync(new Transaction([.. later.Select(key => Put(key, "later"))], []));
             await clientGone.CancelAsync();
         });
-        _store.OnTransactions = async request =>
+        _store.OnWrite = async request =>
         {
             await writing.Value;
             return await _server.Node.WriteAsync(request);
@@ -495,19 +496,19 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     public async Task A_delete_by_prefix_that_fails_midway_does_not_say_that_nothing_was_done()
     {
         await StartAsync();
-        await Task.WhenAll(Enumerable.Range(0, 300).Select(number => SendAsync(Put($"p/{number:0000}", "1"))));
-        _store.OnTransactions = async request =>
-            request.ListKeys().Contains("p/0000")
-                ? await _server.Node.WriteAsync(new TransactionGroup(request.ListTransactions()[..1]))
+        await Task.WhenAll(Enumerable.Range(0, 1300).Select(number => SendAsync(Put($"p/{number:0000}", "1"))));
+        _store.OnWrite = async request =>
+            request.Pipelines is [[DeletePage { Deletion.After: "" }]]
+                ? await _server.Node.WriteAsync(request)
                 : SlowStore.NoMaster with
                 {
                     Outcome = WriteOutcome.OverQuota,
                 };
 
-        PrefixDeleteResult result = await DeleteAsync("p/", limit: 300);
+        PrefixDeleteResult result = await DeleteAsync("p/", limit: 1300);
 
         Assert.Equal(
-            (WriteOutcome.Unknown, Transaction.MaxOperations, true),
+            (WriteOutcome.Unknown, DeletePage.MaxLimit, true),
             (result.Result.Outcome, result.Deleted, result.HasMore)
         );
     }
@@ -556,7 +557,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         _sender.SendAsync(TransactionOf(write, hasOwnKey), "client", default).WaitAsync(Eventually.Timeout);
 
     private Task<PrefixDeleteResult> DeleteAsync(string prefix, int limit, CancellationToken clientGone = default) =>
-        new PrefixDeleter(_cluster, _sender)
+        new PrefixDeleter(_cluster, new WriteCalls(_cluster, Random.Shared))
             .DeleteAsync(prefix, limit, "client", clientGone)
             .WaitAsync(Eventually.Timeout, CancellationToken.None);
 

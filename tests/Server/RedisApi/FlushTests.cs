@@ -1,6 +1,7 @@
 using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
@@ -95,13 +96,13 @@ public sealed class FlushTests
     }
 
     [Theory]
-    [InlineData(1 << 20, 0, 2)]
-    [InlineData(2 << 20, 0, 0)]
-    [InlineData(2 << 20, 500, 3)]
+    [InlineData(1 << 20, 0, true)]
+    [InlineData(2 << 20, 0, false)]
+    [InlineData(2 << 20, 500, true)]
     public async Task A_flush_goes_by_pages_if_the_disk_has_no_room_for_one_step(
         int freeBytes,
         int keyPadding,
-        int expectedPages
+        bool isByPages
     )
     {
         int pages = 0;
@@ -109,7 +110,7 @@ public sealed class FlushTests
         {
             OnWrite = async request =>
             {
-                pages += request.Pipelines[0][0] is DeleteKeys ? 1 : 0;
+                pages += request.Pipelines[0][0] is ContinueFlush ? 1 : 0;
                 return await node.WriteAsync(request);
             },
         });
@@ -119,30 +120,88 @@ public sealed class FlushTests
 
         Assert.Equal(["+OK", "+OK", ":0"], await client.SendAsync("SELECT 1", "FLUSHDB", "DBSIZE"));
 
-        Assert.Equal(expectedPages, pages);
+        Assert.Equal(isByPages, pages > 0);
     }
 
     [Fact]
-    public async Task A_flush_by_pages_spares_later_writes()
+    public async Task A_flush_by_pages_leaves_nothing_old_and_keeps_later_writes()
     {
+        Wire? other = null;
+        string[]? replies = null;
         await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
-            OnWrite = ByPages(async request =>
+            OnWrite = async request =>
             {
-                if (request.ListKeys() is ["redis/1/00000", ..])
+                WriteResult result = await node.WriteAsync(request);
+                if (request.Pipelines[0][0] is Flush)
                 {
-                    await FillAsync(node, "redis/1/", Page - 1, 3);
+                    await node.WriteAsync(new Write("redis/1/00007", [1]));
+                    await node.WriteAsync(new Write("redis/1/touched", Value: null, Kind: WriteKind.Touch));
+                    replies = await other!.SendAsync("EXPIRE session 1800", "RPUSH queue new", "RENAME 00001 old");
                 }
 
-                return await node.WriteAsync(request);
-            }),
+                return result;
+            },
         });
-        await FillAsync(server.Node, "redis/1/", 0, Page + 1);
+        await using RedisTestServer second = await RedisTestServer.StartAsync(store: _ => server.Node);
+        await FillAsync(server.Node, "redis/1/", 0, 10 * Page);
         using Wire client = await server.ConnectAsync();
+        using Wire writer = other = await second.ConnectAsync();
+        await writer.SendAsync("SELECT 1", "SET session alice", "SET touched 1", "RPUSH queue old");
+        GoByPages(server);
 
         Assert.Equal(["+OK", "+OK"], await client.SendAsync("SELECT 1", "FLUSHDB"));
 
-        Assert.Equal(["redis/1/00999", "redis/1/01000", "redis/1/01001"], await server.KeysAsync());
+        Assert.Equal([":0", ":1", "-ERR no such key"], replies!);
+        Assert.Equal([":2", ":1", "[new]"], await client.SendAsync("DBSIZE", "EXISTS 00007", "LRANGE queue 0 -1"));
+    }
+
+    [Fact]
+    public async Task A_flush_by_pages_deletes_the_earlier_writes_of_its_batch_and_ends_without_its_client()
+    {
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
+        await FillAsync(server.Node, "", 0, 10 * Page);
+        GoByPages(server);
+
+        Command[] pipeline =
+        [
+            TestCommands.Parse("SET before 1"),
+            new Flush(0, PrefixSet.All),
+            TestCommands.Parse("SET after 1"),
+        ];
+        WriteResult result = await server.Node.WriteAsync(new CommandRequest([pipeline]));
+        await server.Node.WriteAsync(new CommandRequest([pipeline[result.Pipelines![0].Results.Length..]]));
+
+        await Eventually.TrueAsync(() => server.Stored.State.Entries == 1);
+        Assert.NotNull((await server.Node.GetAsync("after")).Entry);
+    }
+
+    [Fact]
+    public async Task The_small_prefix_of_a_token_is_flushed_in_one_step_also_in_a_large_database()
+    {
+        int steps = 0;
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            static options => options.UseTokens(TestConfiguration.Line("shop", "write", "s") + " redis/1/shop:"),
+            store: node => new SlowStore(node)
+            {
+                OnWrite = request =>
+                {
+                    steps += request.Pipelines.Length;
+                    return node.WriteAsync(request).AsTask();
+                },
+            }
+        );
+        await FillAsync(server.Node, "redis/1/other:", 0, 2 * Page);
+        await FillAsync(server.Node, "redis/1/shop:", 0, 10);
+        server.Stored.RecentFreeBytes = 1 << 20;
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync("AUTH s", "SELECT 1", "SET shop:a 1");
+        steps = 0;
+
+        Assert.Equal("+OK", await client.AskAsync("FLUSHDB"));
+
+        Assert.Equal(1, steps);
+        Assert.Equal(2 * Page, server.Stored.State.Entries);
     }
 
     [Fact]
@@ -155,12 +214,16 @@ public sealed class FlushTests
             portTime: time,
             store: node => new SlowStore(node)
             {
-                BeforeList = query => query.Fields == ListFields.Keys ? Task.Run(() => time.AdvanceSeconds(2)) : null,
-                OnWrite = ByPages(request => node.WriteAsync(request).AsTask()),
+                OnWrite = request =>
+                {
+                    time.AdvanceSeconds(request.Pipelines is [[ContinueFlush]] ? 4 : 0);
+                    return node.WriteAsync(request).AsTask();
+                },
             }
         );
         await FillAsync(server.Node, "redis/1/", 0, 8 * Page);
         await server.Node.WriteAsync(new Write("large", new byte[200_000]));
+        GoByPages(server);
         server.Services.GetRequiredService<MemoryBudget>().Occupy(MaxBytes / 2);
         using Wire client = await server.ConnectAsync();
 
@@ -169,32 +232,6 @@ public sealed class FlushTests
         Assert.Equal(200_000, replies[0].Length);
         Assert.Equal(["+OK", "+OK", ":1", ":1"], replies[1..]);
         Assert.Equal(":2", await client.AskAsync("DBSIZE"));
-    }
-
-    [Fact]
-    public async Task A_flush_by_pages_passes_added_keys_without_a_write()
-    {
-        const int Old = 2 * Page;
-        int deletes = 0;
-        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
-        {
-            OnWrite = ByPages(async request =>
-            {
-                if (request.Pipelines[0][0] is DeleteKeys)
-                {
-                    deletes++;
-                    await FillAsync(node, "redis/1/", deletes * Old, Old);
-                }
-
-                return await node.WriteAsync(request);
-            }),
-        });
-        await FillAsync(server.Node, "redis/1/", 0, Old);
-        using Wire client = await server.ConnectAsync();
-
-        Assert.Equal(["+OK", "+OK", $":{2 * Old}"], await client.SendAsync("SELECT 1", "FLUSHDB", "DBSIZE"));
-
-        Assert.Equal(2, deletes);
     }
 
     [Theory]
@@ -208,11 +245,11 @@ public sealed class FlushTests
         using var mayWrite = new ManualResetEventSlim();
         await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time, store: node =>
         {
-            return new SlowStore(node) { OnWrite = isByPages ? ByPages(WriteAsync) : WriteAsync };
+            return new SlowStore(node) { OnWrite = WriteAsync };
 
             async Task<WriteResult> WriteAsync(CommandRequest request)
             {
-                if (mayWrite.IsSet || (isByPages && request.ListKeys() is [] or ["redis/1/00000", ..]))
+                if (mayWrite.IsSet || (isByPages && request.Pipelines is not [[ContinueFlush]]))
                 {
                     return await node.WriteAsync(request);
                 }
@@ -222,6 +259,7 @@ public sealed class FlushTests
             }
         });
         await FillAsync(server.Node, "redis/1/", 0, 3 * Page);
+        server.Stored.RecentFreeBytes = isByPages ? 1 << 20 : null;
         using (Wire client = await server.ConnectAsync())
         {
             await client.WriteAsync(Wire.Encode("SELECT 1") + Wire.Encode("FLUSHDB"));
@@ -241,7 +279,7 @@ public sealed class FlushTests
 
     [Theory]
     [InlineData("SET 00000 old", 1, "+OK")] // an earlier write of the client
-    [InlineData("PING", 3, "-UNKNOWN")] // the second page of the flush
+    [InlineData("PING", 2, "-UNKNOWN")] // the first page of the flush
     public async Task A_pipeline_with_an_unknown_outcome_does_nothing_after_a_flush(
         string before,
         int lostRequest,
@@ -251,11 +289,9 @@ public sealed class FlushTests
         var time = new TestTime { Runs = true };
         int requests = 0;
         var lost = new LostWrite(time, _ => ++requests == lostRequest);
-        await using RedisTestServer server = await RedisTestServer.StartAsync(
-            portTime: time,
-            store: node => new SlowStore(node) { OnWrite = ByPages(lost.StoreOf(node).OnWrite!) }
-        );
+        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time, store: lost.StoreOf);
         await FillAsync(server.Node, "redis/1/", 0, Page + 1);
+        GoByPages(server);
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("SELECT 1", before);
         if (lost.Request is not null)
@@ -273,19 +309,7 @@ public sealed class FlushTests
     }
 
     // Stands for a database that is too large for one command.
-    private static Func<CommandRequest, Task<WriteResult>> ByPages(Func<CommandRequest, Task<WriteResult>> write) =>
-        request =>
-        {
-            if (request.Pipelines[0][0] is not FlushStep { DeletesKeys: true })
-            {
-                return write(request);
-            }
-
-            var error = new CommandResult(CommandStatus.Error, "-ERR too many keys\r\n"u8.ToArray());
-            return Task.FromResult(
-                new WriteResult(WriteOutcome.Done, default, "") { Pipelines = [new([error], Versions: [])] }
-            );
-        };
+    private static void GoByPages(RedisTestServer server) => server.Stored.RecentFreeBytes = 64 << 10;
 
     private static async Task FillAsync(Node node, string prefix, int first, int count)
     {

@@ -848,7 +848,8 @@ public sealed class UnackedPopTests
         await using RedisTestServer server = await RedisTestServer.StartAsync(
             options => options.UseTokens(tokens),
             portTime: time,
-            nodeTime: _nodeTime
+            nodeTime: _nodeTime,
+            store: static node => new SlowStore(node) { Locations = new(HasView: false, Primary: null, Others: []) }
         );
         using Wire tenant = await server.ConnectAsync();
         Wire[] workers = await Task.WhenAll(Enumerable.Range(0, Jobs).Select(_ => server.ConnectAsync()));
@@ -858,12 +859,7 @@ public sealed class UnackedPopTests
 
         // A worker can have its reply before the port has noted the time of that reply.
         await Eventually.TrueAsync(() => time.CountTimers(Tick) >= Jobs);
-        while (server.RedisServices.FlushSlots.CurrentCount > 0)
-        {
-            await server.RedisServices.FlushSlots.WaitAsync();
-        }
-
-        string[] replies = await tenant.SendAsync($"AUTH {token}", "SELECT 1", "FLUSHDB");
+        string[] replies = await tenant.SendAsync($"AUTH {token}", "SENTINEL MASTERS");
         await WorkThroughHoldAsync(server, time);
 
         Array.ForEach(workers, static worker => worker.Dispose());

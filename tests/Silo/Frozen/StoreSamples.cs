@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -195,6 +196,7 @@ public sealed class StoreSamples : IAsyncLifetime
             new(SystemKeys.IdempotencyExpiredThrough, IntegerValue.Format(1)),
             new(SystemKeys.ShortIdempotencyExpiredThrough, IntegerValue.Format(2)),
             new(SystemKeys.EvictedThrough([1, 2]), IntegerValue.Format(3)),
+            new(SystemKeys.TimeJump, new TimeJump(Time: 1, Sequence: 1).Encode()),
         ];
         foreach (Write write in writes)
         {
@@ -205,6 +207,22 @@ public sealed class StoreSamples : IAsyncLifetime
         {
             await server.Node.WriteAsync(request);
         }
+
+        await server.Node.WriteAsync(
+            new CommandRequest([
+                [new BeginFlush()],
+            ])
+        );
+    }
+
+    private sealed record BeginFlush : StoreCommand
+    {
+        public override bool IsValid => true;
+
+        public override byte[] Evaluate(KeySpace keys) =>
+            BitConverter.GetBytes(
+                PendingFlushes.Add(new(["flushed/"], SparedKeys.OtherDatabases, Writer: "cleaner"), keys)
+            );
     }
 
     private static IEnumerable<string> Commands() =>

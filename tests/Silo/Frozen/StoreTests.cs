@@ -4,11 +4,11 @@ using System.Text;
 using Diststore.Cluster.Replication.Idempotency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
-using Diststore.Redis.Commands.History;
 using Diststore.Redis.Types;
 using Diststore.Storage;
 using Diststore.Storage.Bindings;
@@ -47,15 +47,20 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
             );
     }
 
-    [Fact]
-    public async Task The_history_of_the_sample_is_read()
+    [Theory]
+    [InlineData(FrozenFiles.SecondRelease)]
+    [InlineData(FrozenFiles.Release)]
+    public async Task The_history_of_the_sample_is_read_and_counted(string release)
     {
-        using TempDirectory copy = FrozenFiles.Copy("primary");
+        using TempDirectory copy = FrozenFiles.Copy("primary", release);
         await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
         using IKeyReader snapshot = store.OpenSnapshot();
         var keys = new KeySpace([], RecordedAt, _time, new Random(0)) { Store = snapshot };
 
-        CommandResult result = new Redis.CommandEngine().Execute(new ReadHistory("config/", IsKey: false), keys);
+        CommandResult result = new Redis.CommandEngine().Execute(
+            new ReadHistory("config/", IsKey: false, PrefixSet.All),
+            keys
+        );
 
         string json = Encoding.UTF8.GetString(result.Reply!);
         Assert.StartsWith(
@@ -64,9 +69,24 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
             StringComparison.Ordinal
         );
         Assert.Matches(
-            """\[{"time":"2026-01-02T03:04:05Z",.*"deleted":true,.*"value":"Zm9ybWVy"}},{.*"deleted":false}]""",
+            """\[{"time":"2026-01-02T03:04:05Z",.*"deleted":true,.*"value":"Zm9ybWVy","kept":true}},{.*"deleted":false}]""",
             json
         );
+        KeyPage all = await store.ScanAsync(new KeyScan(After: null, int.MaxValue, int.MaxValue, Tombstones: false));
+        IEnumerable<Entry> history = all.Entries.Where(static entry => SystemKeys.IsHistory(entry.Key));
+        Assert.Equal(history.Sum(RowFormat.LiveBytes), store.State.HistoryBytes);
+    }
+
+    [Fact]
+    public async Task The_pending_flush_of_the_sample_hides_its_key_from_writes()
+    {
+        using TempDirectory copy = FrozenFiles.Copy("primary");
+        await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
+
+        PendingFlushes flushes = PendingFlushes.Decode((await store.ReadAsync(PendingFlushes.Key))!.Value);
+
+        var old = new Entry("flushed/a", [1], Format: default, new LogPosition(1, 1));
+        Assert.Equal("cleaner", flushes.Find(EntryHeader.Of(old))?.Writer);
     }
 
     [Fact]
@@ -188,7 +208,7 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         }
 
         byte[] after = ReadIdentityRow();
-        Assert.Equal((9, 10), (MetaRows.ReadFormat(before), MetaRows.ReadFormat(after)));
+        Assert.Equal((9, MetaRows.Format), (MetaRows.ReadFormat(before), MetaRows.ReadFormat(after)));
         Assert.Equal(MetaRows.ReadIdentity(before), MetaRows.ReadIdentity(after));
 
         byte[] ReadIdentityRow()

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
@@ -40,6 +41,9 @@ internal sealed partial class SimCluster
     private readonly SimFaults _faults;
     private readonly SimWatcher[] _watchers;
     private readonly SimViewLog _viewLog;
+
+    // The batches that were committed on one disk, and that no secondary has received since.
+    private readonly List<(LogPosition Before, LogPosition Last)> _onOneDisk = [];
     private readonly NodeSettings _settings = new()
     {
         Name = "",
@@ -69,6 +73,10 @@ internal sealed partial class SimCluster
         Storage = options.UsesVoters ? new SimVoters(_pump, _network, logs) : new SimStorageServer(_pump);
         _viewLog = new SimViewLog(_pump, new SimTime(_pump, options), canLoseStores: options.Restores);
         Storage.ViewStored += view => _viewLog.Add(view, SurvivorsOf);
+        Storage.ViewStored += view => _onOneDisk.RemoveAll(_ => view.OtherInSync);
+        IEnumerable<VoterStatus> voters = Enumerable
+            .Range(0, Math.Min(options.Nodes, VoterReport.MinToSpareOne))
+            .Select(static i => new VoterStatus($"voter-{i}", Answers: true));
         Nodes =
         [
             .. Enumerable
@@ -77,12 +85,13 @@ internal sealed partial class SimCluster
                 {
                     Failed = OnFailed,
                     Committing = CheckOnTwoDisks,
+                    Voters = new VoterReport(Number: 1, [.. voters]),
                     IsSmallVoter = options.SmallVoters.Contains($"node-{i}"),
                     MaxDrift = options.MaxDrift,
                     Configuration = options.ChangesSettings ? new(_settings) : null,
                 }),
         ];
-        Clients = new SimClients(_pump, Nodes, _applied, _history, _viewLog);
+        Clients = new SimClients(_pump, Nodes, _applied, _history, _viewLog) { CheckAcknowledged = CheckAcknowledged };
         LocalClients = new SimLocalClients(_pump, Nodes);
         Bank = new SimBank(_pump, Nodes, _history);
         RedisClients = new SimRedisClients(_pump, Nodes, _history);
@@ -93,6 +102,7 @@ internal sealed partial class SimCluster
         _settings = _settings with
         {
             MinInSync = options.MinInSync,
+            AllowsOneDisk = options.AllowsOneDisk,
             HistoryKeys = options.HasHistory ? SimHistories.Keys : default,
             LargeLimits = options.HasLargeCommands
                 ? CommandLimits.Large(SimRedisClients.MaxCommandTime, bytes: 128 << 20)
@@ -121,6 +131,7 @@ internal sealed partial class SimCluster
                     {
                         Configuration = options.ChangesSettings ? new(_settings) : null,
                         WaitsForVoters = options.SmallVoters.Count > 0 || options.LosesDisksOften,
+                        AllowsOneDisk = options.AllowsOneDisk,
                     }
             ),
         ];
@@ -433,15 +444,33 @@ internal sealed partial class SimCluster
 
     private void CheckOnTwoDisks(SimNode primary, LogPosition commit)
     {
-        bool promisesTwoDisks = Storage.View is { OtherInSync: true } or { Witness: not null };
-        if (promisesTwoDisks && Nodes.All(static node => node.IsDiskIntact))
+        if (
+            !Nodes.All(static node => node.IsDiskIntact) || Nodes.Any(node => node != primary && node.HasOnDisk(commit))
+        )
         {
-            _pump.Require(
-                Nodes.Any(node => node != primary && node.HasOnDisk(commit)),
-                $"{primary.Name} commits {commit}, which no other disk has; {Storage.View}"
-            );
+            return;
+        }
+
+        bool promisesTwoDisks = Storage.View is { OtherInSync: true } or { Witness: not null };
+        _pump.Require(!promisesTwoDisks, $"{primary.Name} commits {commit}, which no other disk has; {Storage.View}");
+
+        // Only a restore or a forced election begins on one disk.
+        if (
+            Nodes.Count >= VoterReport.MinToSpareOne
+            && !_settings.AllowsOneDisk
+            && Storage.View!.Timeline == Storage.All[0].Timeline
+        )
+        {
+            _onOneDisk.Add((primary.Disk.State.Applied, commit));
         }
     }
+
+    /// <summary>Requires that a write which a client has just seen acknowledged has reached two disks.</summary>
+    public void CheckAcknowledged(LogPosition version) =>
+        _pump.Require(
+            !_onOneDisk.Exists(batch => batch.Before < version && version <= batch.Last),
+            $"the write {version} was acknowledged on one disk; {Storage.View}"
+        );
 
     private void RemoveIfDown(SimNode node)
     {

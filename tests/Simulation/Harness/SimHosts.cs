@@ -23,12 +23,6 @@ internal sealed class SimNode(
     ILoggerFactory logs
 ) : SimHost(pump, name, number)
 {
-    // Eligible nodes count as voters of a cluster of three, although the simulation runs those on hosts of their own.
-    private static readonly VoterReport Voters = new(
-        Number: 1,
-        [.. Enumerable.Range(0, 3).Select(static i => new VoterStatus($"voter-{i}", Answers: true))]
-    );
-
     private bool _hasLostData;
     private SimDisk? _disk;
     private SimStore? _store;
@@ -92,6 +86,9 @@ internal sealed class SimNode(
     /// <summary>Called when this node commits the log through a position, as the primary.</summary>
     public Action<SimNode, LogPosition>? Committing { get; init; }
 
+    /// <summary>Eligible nodes count as these voters, although the simulation runs those on hosts of their own.</summary>
+    public required VoterReport Voters { get; init; }
+
     /// <summary>True if the node counts as a voter although it is not eligible.</summary>
     public bool IsSmallVoter { get; init; }
 
@@ -102,10 +99,7 @@ internal sealed class SimNode(
     {
         Scheduler = new SimScheduler(Pump, Name, Number);
         _clock = SimClock.Drifting(Pump, Scheduler, MaxDrift);
-        if (!viewLog.Time.StartsWrong(this))
-        {
-            _clock.WallError = TimeSpan.Zero;
-        }
+        _clock.WallError = viewLog.Time.ErrorAtStart(this) ?? _clock.WallError;
 
         if (_disk?.Marked is { } marked)
         {
@@ -284,7 +278,7 @@ internal sealed class SimNode(
     {
         if (Node is { Role: NodeRole.Primary } primary)
         {
-            viewLog.Time.OnOrdered(primary, _clock!, batch.Last);
+            viewLog.Time.OnOrdered(primary, _clock!, batch);
         }
     }
 }
@@ -307,6 +301,9 @@ internal sealed class SimRegistry : SimHost
     /// once.
     /// </summary>
     public bool WaitsForVoters { get; init; }
+
+    /// <inheritdoc cref="SimOptions.AllowsOneDisk"/>
+    public bool AllowsOneDisk { get; init; }
 
     public SimRegistry(
         Pump pump,
@@ -362,7 +359,7 @@ internal sealed class SimRegistry : SimHost
             clock,
             new Random(Pump.Random.Next()),
             _logs.CreateLogger<MasterRegistry>(),
-            () => settings with { MinInSync = Configuration?.Settings.MinInSync ?? 1 }
+            () => settings with { MinInSync = Configuration?.Settings.MinInSync ?? 1, AllowsOneDisk = AllowsOneDisk }
         );
         Service = registry;
         Scheduler.Post(() => TickAsync(registry, clock));

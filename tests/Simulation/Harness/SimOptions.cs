@@ -15,6 +15,9 @@ internal sealed record SimOptions
     /// <summary>The smallest in-sync set with which the primary accepts writes.</summary>
     public int MinInSync { get; init; } = 1;
 
+    /// <summary>The setting <c>Masters:AllowOneDisk</c>.</summary>
+    public bool AllowsOneDisk { get; init; }
+
     /// <summary>The names of the nodes that may not become masters.</summary>
     public IReadOnlyCollection<string> Ineligible { get; init; } = [];
 

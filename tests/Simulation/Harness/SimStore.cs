@@ -173,6 +173,9 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan) =>
         ReadFromDiskAsync(disk.Content.ScanHeadersAsync(scan), isListing: true);
 
+    public ValueTask<T> ReadInSnapshotAsync<T>(Func<IKeyReader, T> read) =>
+        ReadFromDiskAsync(disk.Content.ReadInSnapshotAsync(read), true);
+
     public ValueTask<KeyPage> ScanAsync(KeyScan scan) =>
         ReadFromDiskAsync(disk.Content.ScanAsync(scan with { MaxBytes = Math.Min(scan.MaxBytes, PageBytes) }));
 

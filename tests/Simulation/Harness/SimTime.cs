@@ -1,49 +1,50 @@
 using Diststore.Cluster.Nodes;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Simulation.Harness;
 
 /// <summary>
 /// Decides which wall clocks are wrong, and records the cluster's time whenever a primary orders a batch. In most runs
-/// one machine has a wrong clock, and the cluster's time must stay right. In the others, all clocks are wrong.
+/// one machine has a wrong clock, and the cluster's time must stay right. In the others, all clocks are wrong,
+/// most by the same amount, and each can jump.
 /// </summary>
 internal sealed class SimTime(Pump pump, SimOptions options)
 {
     // Far less than the error of a wrong clock. It covers the drift of a primary that reaches no majority for long.
     private static readonly TimeSpan MaxError = TimeSpan.FromSeconds(3);
 
-    // A primary that begins so late may have given up waiting for a majority of the clocks.
-    private static readonly TimeSpan LateStart = TimeSpan.FromSeconds(4.5);
-
     private readonly Dictionary<MasterId, (SimClock Clock, List<Sample> Samples)> _primaries = [];
     private readonly int _wrongNode = pump.Random.Next(options.Nodes);
-    private (MasterId? Id, TimeSpan Since) _elected;
 
     /// <summary>False if the faults of this run excuse a wrong time.</summary>
     public bool MustBeRight { get; set; } = options.AreClocksRight || pump.Random.Next(4) > 0;
 
     public bool MayBeWrong(SimNode node) => !MustBeRight || node.Number == _wrongNode;
 
-    public bool StartsWrong(SimNode node) => !options.AreClocksRight && MayBeWrong(node);
-
-    public void OnView(MasterView view)
+    /// <summary>Returns the error of a machine's clock after a start; null for a random one.</summary>
+    public TimeSpan? ErrorAtStart(SimNode node)
     {
-        if (view.Primary != _elected.Id)
+        if (!options.AreClocksRight && node.Number == _wrongNode)
         {
-            _elected = (view.Primary, pump.Elapsed);
+            return null;
         }
+
+        return MustBeRight ? TimeSpan.Zero : TimeSpan.FromHours(_wrongNode + 1);
     }
 
-    public void OnOrdered(Node primary, SimClock clock, LogPosition last)
+    /// <summary>Checks that no key can expire early: the time is never ahead, and right when a key gets its expiry.</summary>
+    public void OnOrdered(Node primary, SimClock clock, Batch batch)
     {
+        LogPosition last = batch.Last;
         TimeSpan error = primary.UtcNow - SimClock.TrueTimeAt(pump.Now);
-        if (_primaries.TryAdd(primary.Id, (clock, [])))
-        {
-            MustBeRight &= error.Duration() <= MaxError || pump.Elapsed - _elected.Since < LateStart;
-        }
-
-        pump.Require(!MustBeRight || error.Duration() <= MaxError, $"the time of {primary.Name} is off by {error}");
+        bool setsExpiry = batch.Entries.Any(static entry =>
+            entry.ExpiresAt is not null && !SystemKeys.IsSystem(entry.Key)
+        );
+        bool isRight = error <= MaxError && (error >= -MaxError || !setsExpiry);
+        pump.Require(!MustBeRight || isRight, $"the time of {primary.Name} is off by {error}");
+        _primaries.TryAdd(primary.Id, (clock, []));
         _primaries[primary.Id].Samples.Add(new Sample(pump.Now, last, primary.UtcNow - clock.MonotonicAt(pump.Now)));
     }
 

@@ -34,7 +34,6 @@ internal sealed class SimViewLog(Pump pump, SimTime clocks, bool canLoseStores)
         }
 
         _views.Add((pump.Now, view));
-        clocks.OnView(view);
     }
 
     /// <summary>Records the content with which the first primary of a timeline starts.</summary>

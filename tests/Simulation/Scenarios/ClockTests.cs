@@ -1,7 +1,9 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Simulation.Harness;
+using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Simulation.Scenarios;
 
@@ -66,7 +68,6 @@ public sealed class ClockTests
     [InlineData(-2, 0)]
     [InlineData(2, 3)]
     [InlineData(-2, 3)]
-    [InlineData(2, 3600)]
     public void After_a_power_cut_the_primary_takes_the_time_of_the_others(int hours, int secondsUntilLastStart)
     {
         SimNode wrong = Primary;
@@ -81,6 +82,50 @@ public sealed class ClockTests
         Assert.Same(wrong, Primary);
         AssertExpiresInTime("session", _storedAt);
         AssertExpiresInTime("later", storedAt);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void After_a_power_cut_a_clock_that_is_behind_the_last_write_has_no_say(bool isPrimaryWrong)
+    {
+        Put("expired", TimeSpan.FromSeconds(1));
+        CutPower(isPrimaryWrong ? Primary : Third, TimeSpan.FromHours(-2));
+
+        Assert.Equal(ReadOutcome.NotFound, Read("expired"));
+        TimeSpan storedAt = Put("lock");
+        _cluster.Nodes.ToList().ForEach(_cluster.StartIfDown);
+
+        AssertExpiresInTime("session", _storedAt);
+        AssertExpiresInTime("lock", storedAt);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void While_two_clocks_leave_the_time_open_only_writes_with_an_expiry_wait(bool isPrimaryWrong)
+    {
+        SimNode wrong = isPrimaryWrong ? Primary : Third;
+        CutPower(wrong, TimeSpan.FromHours(2));
+
+        WriteResult waiting = Write("lock", SessionTime);
+        var set = new CommandRequest([
+            [TestCommands.Parse("SET a 1"), TestCommands.Parse("SET lock 1 EX 60")],
+        ]);
+        PipelineResult pipeline = _cluster.Call(Primary, node => node.WriteAsync(set)).Pipelines![0];
+
+        Assert.Equal(WriteOutcome.Unavailable, waiting.Outcome);
+        Assert.Contains($"{wrong.Name} shows 2026-01-01T02:", waiting.Detail);
+        Assert.Single(pipeline.Results);
+        Assert.Contains("too few clocks agree", pipeline.WaitReason);
+        Assert.Equal(WriteOutcome.Created, Write("lasting", timeToLive: null).Outcome);
+        Assert.Equal(ReadOutcome.Found, Read("session"));
+
+        _cluster.Nodes.ToList().ForEach(_cluster.StartIfDown);
+        _cluster.RunFor(TimeSpan.FromSeconds(2));
+        TimeSpan storedAt = Put("lock");
+        AssertExpiresInTime("session", _storedAt);
+        AssertExpiresInTime("lock", storedAt);
     }
 
     [Fact]
@@ -126,13 +171,28 @@ public sealed class ClockTests
         Assert.Equal(ReadOutcome.NotFound, Read(key));
     }
 
-    // Returns the virtual time of the write.
-    private TimeSpan Put(string key)
+    // The primary and the third node start again, and the secondary stays off.
+    private void CutPower(SimNode wrong, TimeSpan error)
     {
-        var write = new Write(key, [1], TimeToLive: SessionTime);
-        SimNode node = _cluster.Nodes.First(static node => node.IsUp);
-        Assert.Equal(WriteOutcome.Created, _cluster.Call(node, running => running.WriteAsync(write)).Outcome);
+        _cluster.Kill(_cluster.Masters[1], TimeSpan.FromHours(1));
+        _cluster.Kill(Third, TimeSpan.FromSeconds(3));
+        _cluster.Kill(Primary, TimeSpan.FromSeconds(3));
+        _cluster.RunFor(TimeSpan.FromSeconds(3.001));
+        wrong.JumpWallClock(error);
+        _cluster.RunFor(2 * SettlingTime);
+    }
+
+    // Returns the virtual time of the write.
+    private TimeSpan Put(string key, TimeSpan? timeToLive = null)
+    {
+        Assert.Equal(WriteOutcome.Created, Write(key, timeToLive ?? SessionTime).Outcome);
         return _cluster.Elapsed;
+    }
+
+    private WriteResult Write(string key, TimeSpan? timeToLive)
+    {
+        SimNode node = _cluster.Nodes.First(static node => node.IsUp);
+        return _cluster.Call(node, running => running.WriteAsync(new Write(key, [1], TimeToLive: timeToLive)));
     }
 
     private ReadOutcome Read(string key) =>

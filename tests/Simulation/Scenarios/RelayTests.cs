@@ -18,7 +18,9 @@ public sealed class RelayTests
     private readonly List<string> _logged = [];
     private readonly SimCluster _cluster;
 
-    public RelayTests() => _cluster = new SimCluster(seed: 5, new SimOptions { OnLogged = _logged.Add });
+    // The voters have hosts of their own here, so a single node can be left. Some scenarios need its writes.
+    public RelayTests() =>
+        _cluster = new SimCluster(seed: 5, new SimOptions { OnLogged = _logged.Add, AllowsOneDisk = true });
 
     private SimNode Primary => _cluster.Masters[0];
 

@@ -19,7 +19,9 @@ public sealed class ScenarioTests
     private readonly List<string> _logged = [];
     private readonly SimCluster _cluster;
 
-    public ScenarioTests() => _cluster = new SimCluster(seed: 5, new SimOptions { OnLogged = _logged.Add });
+    // The voters have hosts of their own here, so a single node can be left. Some scenarios need its writes.
+    public ScenarioTests() =>
+        _cluster = new SimCluster(seed: 5, new SimOptions { OnLogged = _logged.Add, AllowsOneDisk = true });
 
     [Fact]
     public void A_primary_that_steps_down_swaps_roles_with_the_other_master()
@@ -50,6 +52,7 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         _cluster.SetSlownessOfAllDisks(TimeSpan.FromMilliseconds(200));
         Assert.True(Call(_cluster.Masters[1], static node => node.Admin.StepDownAsync(null)).IsDone);
+        _cluster.RunFor(TimeSpan.FromMilliseconds(250)); // the primary stores the new view
         Assert.Equal(NodeRole.Learner, View.RoleOf(View.Other!));
         Assert.Equal(RefusalCode.Busy, StepDown().Refusal?.Code);
 

@@ -8,7 +8,7 @@ using Diststore.Simulation.Harness;
 namespace Diststore.Simulation.Scenarios;
 
 /// <summary>
-/// A cluster of three loses a master, and then something else. The third node is a voter that is not eligible, so it
+/// A cluster of three, four or five loses a master, and then something else. Only two nodes are eligible, so a third one
 /// stays the witness until the master returns. Each scenario ends with a check of all acknowledged writes.
 /// </summary>
 internal sealed class WitnessScenarios
@@ -21,16 +21,20 @@ internal sealed class WitnessScenarios
     private readonly Random _random;
     private readonly List<string> _acknowledged = [];
 
-    public WitnessScenarios(int seed)
+    public WitnessScenarios(int seed, int nodes = 3, bool allowsOneDisk = false, bool hasSpareMaster = false)
     {
         _random = new Random(seed);
         _cluster = new SimCluster(
             seed,
             new SimOptions
             {
-                Nodes = 3,
-                SmallVoters = ["node-2"],
+                Nodes = nodes,
+                SmallVoters =
+                [
+                    .. Enumerable.Range(2, nodes - 2).Select(static i => $"node-{i}").SkipLast(hasSpareMaster ? 1 : 0),
+                ],
                 AreClocksRight = true,
+                AllowsOneDisk = allowsOneDisk,
             }
         );
         Write(keys: 3);
@@ -51,6 +55,11 @@ internal sealed class WitnessScenarios
             ["LogIsMissing"] = static run => run.LoseLog(static witness => witness.LoseWitnessLog()),
             ["WitnessLosesDisk"] = static run => run.LoseLog(static witness => witness.LoseDisk()),
             ["WitnessIsFull"] = static run => run.FillDiskOfWitness(),
+            ["WitnessIsFullOnOneDisk"] = static run => run.FillDiskOfWitnessAndGoOn(),
+            ["WitnessRestarts"] = static run => run.RestartWitness(),
+            ["WitnessIsReplaced"] = static run => run.LoseWitnessAndRestartPrimary(),
+            ["FormerReturnsEmpty"] = static run => run.ReturnEmpty(),
+            ["MastersStartAlone"] = static run => run.StartWithoutWitness(),
             ["WitnessIsCutOff"] = static run => run.CutOffWitness(),
             ["ForcedElection"] = static run => run.ForceElectionDuringRecovery(),
         };
@@ -61,7 +70,19 @@ internal sealed class WitnessScenarios
 
     private SimNode Third => _cluster.Nodes[2];
 
-    public static void Run(string name, int seed) => All[name](new WitnessScenarios(seed));
+    private SimNode Witness => _cluster.GetNode(View.Witness!.Node.Name);
+
+    public static void Run(string name, int seed) =>
+        All[name]
+            (
+                name switch
+                {
+                    "WitnessIsFullOnOneDisk" => new WitnessScenarios(seed, allowsOneDisk: true),
+                    "WitnessRestarts" or "WitnessIsFull" => new WitnessScenarios(seed, nodes: 3 + (seed % 3)),
+                    "WitnessIsReplaced" => new WitnessScenarios(seed, nodes: 4 + (seed % 2), hasSpareMaster: true),
+                    _ => new WitnessScenarios(seed),
+                }
+            );
 
     // Each master restarts once. The second round shows that the witness begins a new log.
     private void LoseDiskDuringRestarts()
@@ -219,7 +240,93 @@ internal sealed class WitnessScenarios
         CheckAcknowledged();
     }
 
+    // The witness stops in order. The primary's disk is lost after the witness is back.
+    private void RestartWitness()
+    {
+        SimNode away = TakeSecondaryAway();
+        SimNode witness = Witness;
+        Stop(witness);
+        RequireWritesWait($"the witness {witness.Name}", serves: !_cluster.Storage.IsDown);
+
+        _cluster.StartIfDown(witness);
+        _cluster.Storage.IsDown = false;
+        Write(keys: 3);
+        LoseDisk(Primary);
+        _cluster.StartIfDown(away);
+        CheckAcknowledged();
+    }
+
+    // The restarted primary has a pending batch, so it is not ready until a new secondary has that too.
+    private void LoseWitnessAndRestartPrimary()
+    {
+        SimNode spare = _cluster.Nodes[^1];
+        _cluster.Kill(spare, Never);
+        _cluster.RunFor(Settling);
+        TakeSecondaryAway();
+        _cluster.Kill(Witness, Never);
+        Require(!TryWrite(), "a write was acknowledged without the witness");
+        _cluster.Restart(Primary);
+        _cluster.RunFor(Settling);
+
+        _cluster.StartIfDown(spare);
+        AwaitTwoMasters();
+        CheckAcknowledged();
+    }
+
+    private void ReturnEmpty()
+    {
+        SimNode away = TakeSecondaryAway();
+        Write(keys: 60);
+        away.LoseDisk();
+        _cluster.StartIfDown(away);
+        _cluster.Storage.ViewStored += view => Require(view.Partner is not null, "the witness has left too early");
+        AwaitTwoMasters();
+        CheckAcknowledged();
+    }
+
+    private void StartWithoutWitness()
+    {
+        SimNode away = _cluster.Masters[1];
+        _cluster.Kill(Third, Never);
+        _cluster.RunFor(Settling);
+        _cluster.Kill(away, Never);
+        Await("the primary is alone", () => !TryWrite() && View.Partner is null, 3 * Limit);
+        RequireWritesWait("another node with Masters:Eligible=true");
+
+        _cluster.StartIfDown(away);
+        CheckAcknowledged();
+    }
+
     private void FillDiskOfWitness()
+    {
+        SimNode away = TakeSecondaryAway();
+        Witness.Drive.RoomBytes = 0;
+        TryWrite();
+        RequireWritesWait($"the witness {Witness.Name} has room");
+
+        Witness.Drive.RoomBytes = null;
+        Write(keys: 3);
+        LoseDisk(Primary);
+        _cluster.StartIfDown(away);
+        CheckAcknowledged();
+    }
+
+    private void RequireWritesWait(string awaited, bool serves = true)
+    {
+        Require(!TryWrite(), "a write was acknowledged on one disk");
+        _cluster.RunFor(Settling);
+        WriteResult refused = _cluster.Call(Primary, static node => node.WriteAsync(new Write("refused", [1])));
+        Require(
+            refused.Outcome == WriteOutcome.Unavailable && refused.Detail!.Contains(awaited),
+            $"a write got {refused}"
+        );
+        ReadResult read = _cluster.Call(Primary, node =>
+            node.GetAsync(_acknowledged[^1], new ReadOptions(IsStrong: true))
+        );
+        Require(read.Outcome == ReadOutcome.Found || !serves, $"a strong read got {read}");
+    }
+
+    private void FillDiskOfWitnessAndGoOn()
     {
         SimNode away = TakeSecondaryAway();
         MasterId witness = Third.Node!.Id;
@@ -240,7 +347,7 @@ internal sealed class WitnessScenarios
     {
         SimNode away = TakeSecondaryAway();
         _cluster.Network.Separate(Third.Name, [_random.Next(2) == 0 ? away.Name : Primary.Name]);
-        Write(keys: 3);
+        TryWrite();
         _cluster.StartIfDown(away);
         AwaitTwoMasters();
         CheckAcknowledged();
@@ -267,7 +374,7 @@ internal sealed class WitnessScenarios
         SimNode away = _cluster.Masters[1];
         _cluster.Kill(away, Never);
         Write(keys: 5);
-        Require(View.Witness?.Node.Name == Third.Name, "the third node is not the witness");
+        Require(View.Witness is not null, "there is no witness");
         return away;
     }
 
@@ -318,10 +425,13 @@ internal sealed class WitnessScenarios
     private async Task<bool> TryWriteAsync(Node node, Action? then = null)
     {
         string key = $"key-{_random.Next()}";
-        if (!(await node.WriteAsync(new Write(key, new byte[100]))).IsAcknowledged)
+        WriteResult result = await node.WriteAsync(new Write(key, new byte[100]));
+        if (!result.IsAcknowledged)
         {
             return false;
         }
+
+        _cluster.CheckAcknowledged(result.Version);
 
         _acknowledged.Add(key);
         then?.Invoke();
@@ -349,15 +459,15 @@ internal sealed class WitnessScenarios
     {
         Await("two masters are in sync", () => View.OtherInSync);
         _cluster.RunFor(Settling);
-        Require(Third.Disk.WitnessLog.State.Bytes == 0, "the log of the former witness takes room");
+        Require(!Third.IsUp || Third.Disk.WitnessLog.State.Bytes == 0, "the log of the former witness takes room");
     }
 
-    private void Await(string what, Func<bool> condition)
+    private void Await(string what, Func<bool> condition, TimeSpan? limit = null)
     {
-        TimeSpan deadline = _cluster.Elapsed + Limit;
+        TimeSpan deadline = _cluster.Elapsed + (limit ?? Limit);
         while (!condition())
         {
-            Require(_cluster.Elapsed < deadline, $"not within {Limit}: {what}");
+            Require(_cluster.Elapsed < deadline, $"not within {limit ?? Limit}: {what}");
             _cluster.RunFor(TimeSpan.FromMilliseconds(0.5));
         }
     }

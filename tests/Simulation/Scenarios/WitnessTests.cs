@@ -17,15 +17,15 @@ public sealed class WitnessTests
 
     [Theory, Trait("Category", "long")]
     [MemberData(nameof(ProtocolTests.SeedRanges), MemberType = typeof(ProtocolTests))]
-    public void A_cluster_of_three_survives_the_loss_of_a_disk_at_any_moment(int from, int to) =>
+    public void A_cluster_of_three_to_five_survives_the_loss_of_a_disk_at_any_moment(int from, int to) =>
         Seeds.Run(from, to, RunLosingDisks);
 
-    /// <summary>Runs load and all faults on three nodes, of which one may be a voter that is not eligible.</summary>
+    /// <summary>Runs load and all faults on three to five nodes, of which one may be a voter that is not eligible.</summary>
     internal static void RunLosingDisks(int seed)
     {
         var options = new SimOptions
         {
-            Nodes = 3,
+            Nodes = 3 + (seed / 2 % 3),
             SmallVoters = seed % 2 == 0 ? ["node-2"] : [],
             LosesDisksOften = true,
         };

@@ -52,6 +52,9 @@ internal sealed class SimClients(
     /// <summary>Called for each acknowledged write.</summary>
     public Action? WriteAcknowledged { get; set; }
 
+    /// <summary>Called with the version of each acknowledged write.</summary>
+    public required Action<LogPosition> CheckAcknowledged { get; init; }
+
     public int AcknowledgedWrites { get; private set; }
 
     public int UnknownWrites { get; private set; }
@@ -330,6 +333,7 @@ internal sealed class SimClients(
         pump.Require(isApplied, $"{version} of {write.Key} was acknowledged, but no node has applied it");
         history.Acknowledge(new Entry(write.Key, write.Value, null, version), pump.Now);
         AcknowledgedWrites++;
+        CheckAcknowledged(result.Value.Version);
         Swaps += kind == OperationKind.Swap ? 1 : 0;
         LastAcknowledgedAt = pump.Now;
         _recentKeys.Enqueue(write.Key);

@@ -184,7 +184,7 @@ internal sealed class StatusReporter(
                 state.Entries,
                 datagramMonitor.Mode,
                 context.Settings.ComparedLimits,
-                context.Clock.HasAnchor ? context.UtcNow : null
+                context.Clock.Certain
             ),
         };
     }
@@ -304,12 +304,17 @@ internal sealed class StatusReporter(
 
         // With evictable databases, a nearly full quota is the normal state.
         long quota = context.ClusterSettings.DataMaxBytes;
-        bool isNearlyFull = quota > 0 && context.State.LiveBytes > QuotaShareForWarning * quota;
+        bool isNearlyFull = quota > 0 && context.State.KeyBytes > QuotaShareForWarning * quota;
         if (isNearlyFull && roleManager.Role == NodeRole.Primary && context.ClusterSettings.EvictableDatabases is [])
         {
             warnings.Add(
-                $"{100 * context.State.LiveBytes / quota} % of Data:MaxBytes are in use; delete keys, or raise it"
+                $"{100 * context.State.KeyBytes / quota} % of Data:MaxBytes are in use; delete keys, or raise it"
             );
+        }
+
+        if (roleManager.Role == NodeRole.Primary && context.Clock.Doubt is { } doubt)
+        {
+            warnings.Add(doubt);
         }
 
         if (context.PrimaryCalls.Relay is { } relay)

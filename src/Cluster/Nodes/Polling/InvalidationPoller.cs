@@ -160,7 +160,7 @@ internal sealed class InvalidationPoller(
             TimeSpan roundTrip = sentAt.Age(context.Time);
             if (reply.PrimaryClock is { } clock && roundTrip <= ReplyTimeout)
             {
-                context.Clock.Set(clock, context.Timestamp, maxLag: roundTrip);
+                context.Clock.Set(clock, context.Timestamp, maxLag: roundTrip, reply.TimeDoubt);
             }
 
             if (isSecondary)

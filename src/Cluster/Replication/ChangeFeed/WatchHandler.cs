@@ -119,7 +119,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryState primary, Re
 
         if (since.Position.Sequence >= state.Applied.Sequence)
         {
-            return EmptyPage(since);
+            return EmptyPage(since) with { EndsBatch = since.TimelineBound.Sequence <= state.Applied.Sequence };
         }
 
         // HasEnded is checked after the scan, because the role may end during it, and another timeline may begin.
@@ -195,6 +195,9 @@ internal sealed class WatchHandler(NodeContext context, PrimaryState primary, Re
             Through: scan.ThroughPosition(since.Position),
             SnapshotThrough: since.IsStart ? scan.Applied : since.SnapshotThrough,
             ReadAt: scan.ReadAt,
-            Headers: scan.Headers
+            Headers: scan.Headers,
+            EndsBatch: scan.IsComplete
+                && scan.ReadAt == scan.Applied
+                && since.TimelineBound.Sequence <= scan.Applied.Sequence
         );
 }

@@ -13,35 +13,39 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
 {
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(2);
 
-    // The longest wait for a majority that agrees, after a start of all nodes. Machines do not start at the same
-    // moment.
+    // The pause between two rounds while the time is open.
+    private static readonly TimeSpan OpenPeriod = TimeSpan.FromMilliseconds(250);
+
+    // After a start of all nodes, the longest wait of all requests for clocks that agree. Machines do not start at the
+    // same moment. Afterwards only the writes with an expiry wait.
     private static readonly TimeSpan MaxFirstWait = TimeSpan.FromSeconds(5);
 
-    // Clocks that differ by less than this agree, and smaller corrections are not logged.
-    private static readonly TimeSpan Tolerance = TimeSpan.FromSeconds(2);
+    private bool _hasReportedDoubt;
 
     /// <summary>
-    /// Gives a time to a node that has inherited none from a former primary. Must end before the first batch. If no
-    /// majority agrees, it takes the time that another node has kept. Without such a node, the earlier clock wins after
-    /// a while, because the later one could expire all entries at once.
+    /// Gives a time to a node that has inherited none from a former primary. Must end before the first batch.
     /// </summary>
     public async Task StartAsync()
     {
         long startedAt = context.Timestamp;
-        while (!context.Clock.HasAnchor && !primary.HasEnded && await ReadClocksAsync() is { } round)
+        while (
+            context.Clock is { Certain: null, Doubt: null } && !primary.HasEnded && await ReadClocksAsync() is { } round
+        )
         {
-            bool doMostAgree = round.HasMajority && round.Latest - round.Earliest < Tolerance;
-            DateTimeOffset? time = doMostAgree ? round.Corrected : round.Readings.Max(static one => one.ClusterTime);
-
             // A round that has lasted through a pause of this process has only its own clock.
             bool beganLate = context.Time.GetElapsedTime(startedAt, round.Timestamp) >= MaxFirstWait;
-            if (time is not null || round.Readings.Length == round.NodeCount || beganLate)
+            if (round.Decide(context.State.LastTime, trustsOneAnswer: beganLate) is { } time)
             {
-                SetTime(round, time ?? round.Earliest);
-                return;
+                SetTime(round, time);
             }
-
-            await context.Delay(NodeContext.RetryPause);
+            else if (beganLate || round.Readings.Length == round.NodeCount)
+            {
+                LeaveOpen(round, round.LowerBound(context.State.LastTime));
+            }
+            else
+            {
+                await context.Delay(NodeContext.RetryPause);
+            }
         }
     }
 
@@ -50,15 +54,34 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
     {
         while (!primary.HasEnded)
         {
-            await context.DelayToNextPeriod(Period);
-            if (primary.IsReady && await ReadClocksAsync() is { HasMajority: true } round)
+            await context.DelayToNextPeriod(context.Clock.Doubt is null ? Period : OpenPeriod);
+            if (primary.IsReady && await ReadClocksAsync() is { } round)
             {
-                SetTime(round, round.Corrected);
+                Correct(round);
             }
         }
     }
 
-    private void SetTime(Round round, DateTimeOffset time)
+    private void Correct(ClockRound round)
+    {
+        if (context.Clock.Doubt is null)
+        {
+            if (round.HasMajority)
+            {
+                SetTime(round, round.Corrected);
+            }
+        }
+        else if (round.Decide(context.State.LastTime, trustsOneAnswer: false) is { } time)
+        {
+            SetTime(round, time);
+        }
+        else
+        {
+            LeaveOpen(round, round.LowerBound(round.Time));
+        }
+    }
+
+    private void SetTime(ClockRound round, DateTimeOffset time)
     {
         // A node that has lost the role takes its time from the next primary.
         if (primary.HasEnded)
@@ -67,20 +90,46 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
         }
 
         context.Clock.Set(time, round.Timestamp);
-        if ((time - round.Time).Duration() > Tolerance)
+        if ((time - round.Time).Duration() > ClockRound.Tolerance)
         {
             context.Log.TimeCorrected(time - round.Time);
+        }
+
+        if (_hasReportedDoubt)
+        {
+            _hasReportedDoubt = false;
+            context.Log.TimeIsKnown();
+            context.Events.TimeIsKnown();
+        }
+    }
+
+    private void LeaveOpen(ClockRound round, DateTimeOffset lowerBound)
+    {
+        if (primary.HasEnded)
+        {
+            return;
+        }
+
+        string doubt = round.DescribeDoubt(context.State.LastTime);
+        context.Clock.Set(lowerBound, round.Timestamp, doubt: doubt);
+        if (!_hasReportedDoubt)
+        {
+            _hasReportedDoubt = true;
+            context.Log.TimeIsOpen(doubt);
+            context.Events.TimeIsOpen(doubt);
         }
     }
 
     // Returns null if this is the only node. Its wall clock then rules.
-    private async Task<Round?> ReadClocksAsync()
+    private async Task<ClockRound?> ReadClocksAsync()
     {
         IEnumerable<string> members = context.Transport.Members.Where(name => !context.Services.IsCacheOnly(name));
         string[] nodes = [.. members.Union([context.Name])];
 
-        // Voters count even while they are down. Otherwise the last node would be a majority by itself.
-        int count = Math.Max(nodes.Length, context.Services.Voters().Voters.Length);
+        // Voters count even while they are down. Otherwise the last node would be a majority by itself. A primary that
+        // is no voter knows only from the view that there are at least three.
+        int minVoters = primary.View.NeedsTwoDisks && !context.Services.IsStandalone ? VoterReport.MinToSpareOne : 0;
+        int count = Math.Max(nodes.Length, Math.Max(minVoters, context.Services.Voters().Voters.Length));
         if (count == 1)
         {
             context.Clock.UseWallClock();
@@ -89,11 +138,11 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
 
         DateTimeOffset time = context.UtcNow;
         long timestamp = context.Timestamp;
-        Reading?[] readings = await Task.WhenAll(nodes.Select(name => ReadClockAsync(name, timestamp)));
-        return new Round(time, timestamp, [.. readings.OfType<Reading>()], count);
+        ClockReading?[] readings = await Task.WhenAll(nodes.Select(name => ReadClockAsync(name, timestamp)));
+        return new ClockRound(time, timestamp, [.. readings.OfType<ClockReading>()], count);
     }
 
-    private async Task<Reading?> ReadClockAsync(string name, long startedAt)
+    private async Task<ClockReading?> ReadClockAsync(string name, long startedAt)
     {
         NodeDetails? details =
             name == context.Name
@@ -102,27 +151,6 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
         TimeSpan roundTrip = context.TimeSince(startedAt);
         return details is null
             ? null
-            : new Reading(details.Clock - roundTrip, details.Clock, details.ClusterTime - roundTrip);
-    }
-
-    // The bounds of what a wall clock showed at the start of the round. The node read it within the round trip.
-    private sealed record Reading(DateTimeOffset Min, DateTimeOffset Max, DateTimeOffset? ClusterTime);
-
-    // Time is the cluster's time at the start of the round.
-    private sealed record Round(DateTimeOffset Time, long Timestamp, Reading[] Readings, int NodeCount)
-    {
-        public bool HasMajority => Readings.Length >= Majority;
-
-        // A majority of the clocks is at least this late. Without a majority, all that have answered are.
-        public DateTimeOffset Earliest =>
-            Readings.Select(static one => one.Min).OrderDescending().Take(Majority).Last();
-
-        // A majority of the clocks is at most this late. Two majorities share a clock, so this is not before Earliest.
-        public DateTimeOffset Latest => Readings.Select(static one => one.Max).Order().Take(Majority).Last();
-
-        public DateTimeOffset Corrected =>
-            new(Math.Clamp(Time.UtcTicks, Earliest.UtcTicks, Latest.UtcTicks), TimeSpan.Zero);
-
-        private int Majority => (NodeCount / 2) + 1;
+            : new ClockReading(name, details.Clock - roundTrip, details.Clock, details.ClusterTime - roundTrip);
     }
 }

@@ -78,7 +78,7 @@ internal sealed class InvalidationSource(
 
         return primary.HasEnded
             ? primary.NotPrimary
-            : new InvalidationReply(primary.View, page, PrimaryClock: context.UtcNow);
+            : new InvalidationReply(primary.View, page, context.UtcNow, context.Clock.Doubt);
 
         // IsMaster marks a poll of the secondary, which applies its log up to the position in the reply. That is safe
         // only if both masters are in the same view. Other nodes may poll from any view.

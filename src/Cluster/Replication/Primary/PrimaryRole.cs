@@ -3,6 +3,7 @@ using Diststore.Cluster.Replication.ChangeFeed;
 using Diststore.Cluster.Replication.Idempotency;
 using Diststore.Cluster.Replication.Primary.Cleanup;
 using Diststore.Cluster.Replication.Primary.Evaluation;
+using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Cluster.Replication.Primary.Reads;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Cluster.Replication.Primary.Writes;
@@ -63,7 +64,7 @@ internal sealed class PrimaryRole
             readSource,
             WakeWrites
         );
-        Verifier = new PrimaryVerifier(context, State, OtherMaster, views, readLease, readSource);
+        Verifier = new PrimaryVerifier(context, State, OtherMaster, registry, views, readLease, readSource);
 
         // Messages and changes, for the processes that poll this primary.
         Broker = new PubSubBroker(context, State, Verifier, roleManager.Backlog);
@@ -72,7 +73,8 @@ internal sealed class PrimaryRole
 
         // The queue of writes, and the parts that add writes of their own.
         WriteScheduler = new WriteScheduler(context, State);
-        _expiry = new ExpirySweep(context, State, WriteScheduler);
+        var timeJumps = new TimeJumpDetector(context);
+        _expiry = new ExpirySweep(context, State, WriteScheduler, timeJumps);
         IdempotencyExpiry = new IdempotencyExpiry(context, State, WriteScheduler);
         var requeueClock = new RequeueClock(context, WriteScheduler.Large, () => Problems);
         _tasks = new DeferredTaskRunner(context, State, WriteScheduler, requeueClock);
@@ -80,9 +82,18 @@ internal sealed class PrimaryRole
         // The write loop.
         _clockVote = new ClockVote(context, State);
         Handover = new Handover(context, State, _log, registry, Watchers);
-        _evaluator = new BatchEvaluator(context, State, _log, OtherMaster, Broker, Handover);
+        var historyShare = new HistoryShare(context, OtherMaster);
+        _evaluator = new BatchEvaluator(context, State, _log, OtherMaster, Broker, Handover, historyShare, timeJumps);
         var eviction = new Eviction(context);
-        var spaceReclaimer = new SpaceReclaimer(context, State, WriteScheduler, _evaluator, _tasks, eviction);
+        var spaceReclaimer = new SpaceReclaimer(
+            context,
+            State,
+            WriteScheduler,
+            _evaluator,
+            _tasks,
+            historyShare,
+            eviction
+        );
         _writes = new WriteLoop(
             context,
             State,
@@ -139,7 +150,9 @@ internal sealed class PrimaryRole
         | ProblemIf(State.HasStoreFailed, PrimaryProblems.DiskFailed)
         | ProblemIf(!State.HasEnoughInSync, PrimaryProblems.TooFewInSync)
         | ProblemIf(State.IsInTransition, PrimaryProblems.Changing)
-        | ProblemIf(OtherMaster.IsMissing, PrimaryProblems.SecondaryLost);
+        | ProblemIf(OtherMaster.IsMissing, PrimaryProblems.SecondaryLost)
+        | ProblemIf(State.LacksSecondDisk, PrimaryProblems.NoSecondDisk)
+        | State.WitnessTrouble;
 
     /// <summary>Enters the first view and starts the background loops.</summary>
     public void Start()
@@ -149,6 +162,7 @@ internal sealed class PrimaryRole
         Enter(State.View);
         _context.Supervise(WriteAsync());
         _context.Supervise(_clockVote.RunAsync());
+        _context.Supervise(new SecondDiskWatch(_context, State, WriteScheduler).RunAsync());
         _context.Supervise(_expiry.RunAsync());
         _context.Supervise(IdempotencyExpiry.RunAsync());
         foreach (TaskKind kind in Enum.GetValues<TaskKind>().Except([TaskKind.None]))
@@ -171,7 +185,7 @@ internal sealed class PrimaryRole
     /// </summary>
     public Reply<LogPresence> FindInLog(LogRequest request)
     {
-        if (!State.IsReady || request.View.Epoch != State.View.Epoch || State.View.IsSplitBrain)
+        if (!State.ServesLearner || request.View.Epoch != State.View.Epoch || State.View.IsSplitBrain)
         {
             return State.NotPrimary;
         }

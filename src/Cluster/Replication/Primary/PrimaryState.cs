@@ -8,7 +8,7 @@ namespace Diststore.Cluster.Replication.Primary;
 
 /// <summary>
 /// The view and the flags of the primary role, which say what its parts may do now. Only <see cref="PrimaryRole"/> and
-/// <see cref="Handover"/> change them. Node scheduler only.
+/// <see cref="Handover"/> change them, unless a member says otherwise. Node scheduler only.
 /// </summary>
 internal sealed class PrimaryState(NodeContext context, ViewTracker views, MasterView firstView)
 {
@@ -39,11 +39,34 @@ internal sealed class PrimaryState(NodeContext context, ViewTracker views, Maste
     public bool HasStoreFailed { get; private set; }
 
     /// <summary>
-    /// True if this primary may add writes to its log. It must be ready, must not be handing over, and must know no
-    /// newer view. Its store must work, and the view must not be marked as split brain. The size of the in-sync set
-    /// does not matter here.
+    /// Why the witness takes no batches now: <see cref="PrimaryProblems.SecondaryLost"/> or
+    /// <see cref="PrimaryProblems.WitnessFull"/>. <see cref="Replica.ReplicaProgress"/> sets it.
     /// </summary>
-    public bool MayOrderWrites => !IsInTransition && !HasStoreFailed && !View.IsSplitBrain;
+    public PrimaryProblems WitnessTrouble { get; set; }
+
+    /// <summary>True if writes wait until the witness works again, or a secondary is in sync.</summary>
+    public bool LacksSecondDisk => NeedsTwoDisks && (View.Partner is null || WitnessTrouble != PrimaryProblems.None);
+
+    /// <summary>True if <see cref="LacksSecondDisk"/> has lasted. <see cref="SecondDiskWatch"/> sets it.</summary>
+    public bool HasLackedSecondDisk { get; set; }
+
+    /// <summary>
+    /// True if a learner may sync. A new primary cannot become ready while its witness is away, and only a new secondary
+    /// may end that.
+    /// </summary>
+    public bool ServesLearner => IsReady || (!HasEnded && WitnessTrouble != PrimaryProblems.None);
+
+    /// <summary>
+    /// True if this primary may add writes to its log. It must be ready, must not be handing over, and must know no
+    /// newer view. Its store and its second disk must work, and the view must not be marked as split brain. The size of
+    /// the in-sync set does not matter here.
+    /// </summary>
+    public bool MayOrderWrites =>
+        !IsInTransition
+        && !HasStoreFailed
+        && !View.IsSplitBrain
+        && !IsOnOneDisk
+        && WitnessTrouble == PrimaryProblems.None;
 
     /// <summary>
     /// True if this primary may order writes, and the in-sync set is also large enough to acknowledge them.
@@ -63,7 +86,12 @@ internal sealed class PrimaryState(NodeContext context, ViewTracker views, Maste
                 return RefusalText.DiskFailed;
             }
 
-            return View.IsSplitBrain ? RefusalText.SplitBrain : null;
+            if (View.IsSplitBrain)
+            {
+                return RefusalText.SplitBrain;
+            }
+
+            return HasLackedSecondDisk && LacksSecondDisk ? RefusalText.OfSecondDisk(View, WitnessTrouble) : null;
         }
     }
 
@@ -80,6 +108,12 @@ internal sealed class PrimaryState(NodeContext context, ViewTracker views, Maste
                 return RefusalText.SplitBrain;
             }
 
+            // A batch that was in flight when the view lost its second disk is committed without one.
+            if (IsOnOneDisk)
+            {
+                return RefusalText.OfSecondDisk(View, WitnessTrouble);
+            }
+
             return HasEnoughInSync ? null : RefusalText.TooFewInSync;
         }
     }
@@ -90,6 +124,11 @@ internal sealed class PrimaryState(NodeContext context, ViewTracker views, Maste
     public bool IsInTransition => !IsReady || _isHandingOver || NewestView != View;
 
     public bool HasEnoughInSync => View.InSyncSet.Count() >= context.ClusterSettings.MinInSync;
+
+    private bool NeedsTwoDisks =>
+        View.NeedsTwoDisks && !context.ClusterSettings.AllowsOneDisk && !context.Services.IsStandalone;
+
+    private bool IsOnOneDisk => View.Partner is null && NeedsTwoDisks;
 
     /// <summary>Waits until this primary is ready or its role has ended, but at most one reply timeout.</summary>
     public async Task WaitUntilReadyAsync()
@@ -105,6 +144,7 @@ internal sealed class PrimaryState(NodeContext context, ViewTracker views, Maste
     {
         View = view;
         _isHandingOver = false;
+        WitnessTrouble = PrimaryProblems.None;
     }
 
     /// <summary>Sets <see cref="IsReady"/>. Waiting requests also need <see cref="WakeWaiters"/>.</summary>

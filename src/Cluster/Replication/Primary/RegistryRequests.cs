@@ -10,6 +10,8 @@ namespace Diststore.Cluster.Replication.Primary;
 /// </summary>
 internal sealed class RegistryRequests(NodeContext context, PrimaryState primary, ViewTracker views)
 {
+    private static readonly TimeSpan WitnessPause = TimeSpan.FromMilliseconds(250);
+
     /// <summary>Returns the stored view; <see langword="null"/> if there is none, or no reply came in time.</summary>
     public Task<MasterView?> ReadAsync() => context.CallRegistryAsync(static registry => registry.ReadAsync());
 
@@ -35,13 +37,9 @@ internal sealed class RegistryRequests(NodeContext context, PrimaryState primary
     public Task RemoveFromInSyncAsync(MasterView view, Func<bool> isWanted) =>
         AskUntilNewViewAsync(view, isWanted, registry => registry.RemoveFromInSyncAsync(view.Epoch, context.Self));
 
-    /// <summary>Asks to go on without the witness.</summary>
-    public Task DropWitnessAsync(MasterView view, string reason) =>
-        AskUntilNewViewAsync(
-            view,
-            isWanted: static () => true,
-            registry => registry.DropWitnessAsync(view.Epoch, reason)
-        );
+    /// <summary>Asks to go on without the witness. The registry may keep it for hours, so this asks less often.</summary>
+    public Task DropWitnessAsync(MasterView view, string reason, Func<bool> isWanted) =>
+        AskUntilNewViewAsync(view, isWanted, registry => registry.DropWitnessAsync(view.Epoch, reason), WitnessPause);
 
     /// <summary>Asks to make the secondary the primary.</summary>
     public Task HandOverAsync(MasterView view) =>
@@ -56,7 +54,8 @@ internal sealed class RegistryRequests(NodeContext context, PrimaryState primary
     private async Task AskUntilNewViewAsync(
         MasterView view,
         Func<bool> isWanted,
-        Func<IRegistry, Task<MasterView?>> ask
+        Func<IRegistry, Task<MasterView?>> ask,
+        TimeSpan? pause = null
     )
     {
         while (
@@ -68,7 +67,7 @@ internal sealed class RegistryRequests(NodeContext context, PrimaryState primary
 
             if (views.IsNewest(view))
             {
-                await context.Delay(NodeContext.RetryPause);
+                await context.Delay(pause ?? NodeContext.RetryPause);
             }
         }
     }

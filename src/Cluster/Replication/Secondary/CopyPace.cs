@@ -12,7 +12,7 @@ internal sealed class CopyPace(IWitnessLog log, TimeProvider time, Func<TimeSpan
     private const int RestPerWork = 2;
 
     // A slower copy makes a longer log. From this size on, the copy has priority, so that the log does not fill.
-    private const long MaxLogBytes = WitnessHandler.MaxBytes / 16;
+    private const long MaxLogBytes = IWitnessLog.MaxBytes / 16;
 
     // Far below the time after which the registry replaces a learner that stalls.
     private static readonly TimeSpan MaxRest = TimeSpan.FromMilliseconds(250);

@@ -30,7 +30,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     private readonly long _startedAt = context.Timestamp;
 
     private readonly WitnessReplay? _replay =
-        view.Witness?.Former.StoreId == context.Self.StoreId ? new(context, roleManager.Views, view) : null;
+        view.Witness?.Base?.StoreId == context.Self.StoreId ? new(context, roleManager.Views, view) : null;
 
     // The number of the current attempt to sync. It is sent to the primary, so that the primary can ignore a late
     // request of an earlier attempt.

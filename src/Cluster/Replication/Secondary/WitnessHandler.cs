@@ -9,14 +9,11 @@ namespace Diststore.Cluster.Replication.Secondary;
 
 /// <summary>
 /// Runs on the <see cref="Witness"/>. To the primary, it is a secondary that never applies: it persists each batch,
-/// confirms the epoch, and grants the read lease. To the former master, it serves its log. After a refusal, the primary
-/// has the witness dropped. Node scheduler only.
+/// confirms the epoch, and grants the read lease. To the former master, it serves its log. Each reply says whether it has room
+/// for more. Node scheduler only.
 /// </summary>
 internal sealed class WitnessHandler(NodeContext context, ViewTracker views, ReadLease readLease)
 {
-    /// <summary>Limits the log, and so the time of a recovery.</summary>
-    public const long MaxBytes = 4L << 30;
-
     private Task _writing = Task.CompletedTask;
     private (long LogId, LogPosition Last) _lastWritten;
     private (long LogId, LogPosition Position) _commit; // also from messages without a batch, which are not persisted
@@ -69,12 +66,20 @@ internal sealed class WitnessHandler(NodeContext context, ViewTracker views, Rea
         _commit = (logId, request.Commit > Commit ? request.Commit : Commit);
         if (request.Batch is { } batch && _lastWritten != (logId, batch.Last))
         {
+            // The store and the voter on the same disk need the rest of its reserve.
+            if (context.Store.RecentSpace == DiskSpace.Full)
+            {
+                return new ReplicateReply(Persisted: null, IsDiskLow: true);
+            }
             _writing = ReportFailureAsync(AppendAsync(logId, batch, request.Commit), logId);
             await _writing;
         }
 
         LogPosition persisted = request.Batch?.Last ?? request.Commit;
-        return new ReplicateReply(_failedLogId == logId ? null : persisted);
+        bool isFull = context.IsDiskLow || (Log.State.Id == logId && Log.State.Bytes >= IWitnessLog.MaxBytes);
+        return _failedLogId == logId
+            ? new ReplicateReply(Persisted: null)
+            : new ReplicateReply(persisted, IsDiskLow: isFull, FreeBytes: context.Store.RecentFreeBytes);
     }
 
     /// <summary>Confirms that this node knows no newer epoch than the primary's.</summary>
@@ -157,12 +162,6 @@ internal sealed class WitnessHandler(NodeContext context, ViewTracker views, Rea
         if (log.Bytes > 0 && batch.Before.Sequence > log.End)
         {
             throw new IOException($"the log has lost the batches between {log.End} and {batch.Before.Sequence}");
-        }
-
-        // The store and the voter on the same disk need its reserve.
-        if (log.Bytes >= MaxBytes || context.IsDiskLow)
-        {
-            throw new IOException(context.IsDiskLow ? "the disk is nearly full" : "the log has reached its limit");
         }
 
         context.LargeBatchGracePeriod.Begin(batch);

@@ -14,7 +14,7 @@ namespace Diststore.Cluster.Replication.Secondary;
 /// </summary>
 internal sealed class WitnessReplay(NodeContext context, ViewTracker views, MasterView view)
 {
-    // After this time without a page, the registry drops the witness, so that this node can sync from the primary.
+    // After this time without a page, the registry lets this node sync from the primary instead.
     private static readonly TimeSpan MaxSilence = TimeSpan.FromSeconds(5);
 
     private long _offset;

@@ -75,11 +75,13 @@ public sealed record CommandRequest(
 /// <param name="Report">
 /// The report on the keys, if the request has asked for it. Null for a repeated request, and for too many keys.
 /// </param>
+/// <param name="WaitReason">The reason why the next command has not run, if it must wait before it is sent again.</param>
 [GenerateSerializer, Immutable, Alias("diststore.pipelineresult")]
 public sealed record PipelineResult(
     [property: Id(0)] CommandResult[] Results,
     [property: Id(1)] KeyVersion[] Versions,
     [property: Id(2)] LogPosition? PublishedAt = null,
     [property: Id(3)] bool HasManyKeys = false,
-    [property: Id(4)] KeyReport? Report = null
+    [property: Id(4)] KeyReport? Report = null,
+    [property: Id(5)] string? WaitReason = null
 );

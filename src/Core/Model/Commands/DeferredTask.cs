@@ -32,6 +32,9 @@ public enum TaskKind : byte
 
     /// <summary>Deletes the old records of a key's history. The id is the key, and the state its index.</summary>
     TrimHistory = 5,
+
+    /// <summary>Deletes the keys of the <see cref="PendingFlushes"/>, which are its state.</summary>
+    Flush = 6,
 }
 
 /// <summary>Does the next step of a deferred task now, if the task exists. The reply is empty.</summary>

@@ -57,6 +57,7 @@ public sealed class KeySpace
     private long _workAtClockReading;
     private long _readBytes; // by the current command
     private long _writtenBytes; // by the current command
+    private long _replacedBytes; // the former values of keys with a history
     private int _eventBytes; // of Events
     private int _changedBeforeCommand; // entries
 
@@ -89,13 +90,13 @@ public sealed class KeySpace
     public long MaxCallReplyBytes => Math.Max(Limits.WrittenBytes, 2 * MaxValueBytes);
 
     /// <summary>The maximum length of a command's reply, in bytes.</summary>
-    public long MaxReplyBytes => AreLongRepliesLarge ? WriteRequest.MaxUnchunkedBytes : MaxCallReplyBytes;
+    public long MaxReplyBytes => MayRunAsLarge ? WriteRequest.MaxUnchunkedBytes : MaxCallReplyBytes;
 
     /// <summary>
-    /// True if a write with a long reply must run again as a large command. Its sender cannot know the length in
-    /// advance, and only a large command gets its reply in chunks and has the time for that.
+    /// True if a command that exceeds a limit can run again as a large command. A write with a long reply then must,
+    /// because only a large command gets its reply in chunks and has the time for that.
     /// </summary>
-    internal bool AreLongRepliesLarge { get; init; }
+    public bool MayRunAsLarge { get; internal init; }
 
     /// <summary>The limit that keeps the stored data from growing: the quota, or the reserve of a disk.</summary>
     public WriteRefusal GrowthRefusal { get; internal init; }
@@ -131,6 +132,21 @@ public sealed class KeySpace
 
     /// <summary>The objects that the engine has parsed from values, by key. They live as long as the batch.</summary>
     public Dictionary<string, object> Parsed => field ??= [];
+
+    /// <summary>The keys that have a history.</summary>
+    internal PrefixSet HistoryKeys { get; init; }
+
+    /// <summary>True if the batch must end, because its history will have to keep so many former values.</summary>
+    internal bool HasReplacedEnough => _replacedBytes >= Command.MaxBytes;
+
+    /// <summary>The flushes whose keys count as deleted, although the store still has some.</summary>
+    internal PendingFlushes Flushes { get; set; } = PendingFlushes.None;
+
+    /// <summary>See <see cref="ClusterClock.Doubt"/>. Meanwhile no key gets a new expiry time.</summary>
+    internal string? TimeDoubt { get; init; }
+
+    /// <summary>The reason why the current command was stopped by <see cref="MustWait"/>.</summary>
+    internal string? WaitReason { get; private set; }
 
     /// <summary>The store; null if all entries that are needed were read ahead.</summary>
     internal IKeyReader? Store { get; set; }
@@ -506,10 +522,18 @@ public sealed class KeySpace
         }
     }
 
+    /// <summary>Returns the exception that ends a command without a result. Its sender tries again later.</summary>
+    internal TooCostlyException MustWait(string reason)
+    {
+        WaitReason = reason;
+        return new TooCostlyException();
+    }
+
     /// <summary>Begins the next command, which has limits of its own.</summary>
     internal void BeginCommand(long maxValueBytes, string? writer = null)
     {
         _writer = writer;
+        WaitReason = null;
         MaxValueBytes = maxValueBytes;
         _commandNumber++;
         _readBytes = 0;
@@ -551,17 +575,34 @@ public sealed class KeySpace
             state = Load(key, needsValue);
         }
 
-        // System keys never expire here: a deferred task's expiry time is its due time.
-        if (state.Live?.HasExpired(Now) != true || SystemKeys.IsSystem(key))
+        if (state.Live is not { } live)
         {
             return state;
         }
 
-        // No rollback undoes this tombstone. A later primary with a slower clock would otherwise see the key as live.
-        _changed[key] = new Change(TombstoneOf(key), CommandNumber: -1, Expiry);
-        ExpiredKeys.Add(key);
-        Notify(KeyEventMask.Expired, "expired", key);
-        return StateOf(key);
+        // No rollback undoes these tombstones. A later primary with a slower clock would otherwise see the key as live.
+        if (SystemKeys.IsSystem(key))
+        {
+            // A deferred task's expiry time is its due time.
+            return SystemKeys.IsFormerValue(key) && live.HasExpired(Now) ? Bury(key, Expiry) : state;
+        }
+
+        if (live.HasExpired(Now))
+        {
+            state = Bury(key, Expiry);
+            ExpiredKeys.Add(key);
+            Notify(KeyEventMask.Expired, "expired", key);
+            return state;
+        }
+
+        return Flushes.Find(live) is { } flush ? Bury(key, flush.Writer) : state;
+    }
+
+    private KeyState Bury(string key, string? writer)
+    {
+        Entry tombstone = TombstoneOf(key);
+        _changed[key] = new Change(tombstone, CommandNumber: -1, writer);
+        return KeyState.Of(tombstone);
     }
 
     private static Entry TombstoneOf(string key) => new(key, Value: null, Format: default, PendingVersion);
@@ -591,8 +632,14 @@ public sealed class KeySpace
         if (!SystemKeys.IsSystem(entry.Key))
         {
             // The batch must know the entry that is replaced, because that may refer to a tree.
-            StateOf(entry.Key);
+            EntryHeader? replacedHeader = StateOf(entry.Key).Live;
+            if (TimeDoubt is not null && entry.ExpiresAt is not null && entry.ExpiresAt != replacedHeader?.ExpiresAt)
+            {
+                throw MustWait(TimeDoubt);
+            }
+
             ChangedKeys?.Add(entry.Key);
+            CountForHistory(replacedHeader);
         }
         else
         {
@@ -619,6 +666,16 @@ public sealed class KeySpace
         if (_changed.Count - _changedBeforeCommand > Limits.WrittenEntries)
         {
             throw new WorkLimitException($"it changes more than {Limits.WrittenEntries} keys", LimitKind.Bytes);
+        }
+    }
+
+    // A history adds the former value to the batch, so that value fills the batch like a written one.
+    private void CountForHistory(EntryHeader? replaced)
+    {
+        if (replaced is not null && replaced.Version != PendingVersion && HistoryKeys.Contains(replaced.Key))
+        {
+            _replacedBytes += replaced.ValueBytes;
+            UsedBytes += replaced.ValueBytes;
         }
     }
 

@@ -24,6 +24,9 @@ public interface IClusterSettings
     /// <summary>The primary refuses writes while the in-sync set has fewer members than this: 1 or 2.</summary>
     int MinInSync { get; }
 
+    /// <summary>True if writes go on without a second disk, see <see cref="Views.MasterView.NeedsTwoDisks"/>.</summary>
+    bool AllowsOneDisk { get; }
+
     /// <summary>The duration of the restart grace for a master that stopped gracefully.</summary>
     TimeSpan RestartGrace { get; }
 

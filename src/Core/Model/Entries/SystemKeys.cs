@@ -1,6 +1,7 @@
 using System.Buffers.Text;
 using System.Security.Cryptography;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Model.Entries;
@@ -34,11 +35,17 @@ public static class SystemKeys
     /// <summary>The prefix of the system keys that hold scripts, and lists of them.</summary>
     public const string ScriptPrefix = "\0l";
 
-    /// <summary>The prefix of the records of a <see cref="HistoryIndex"/>. They count toward the quota.</summary>
-    public const string HistoryPrefix = "\0h";
+    /// <summary>The prefix of the records of a <see cref="HistoryIndex"/>.</summary>
+    public const string HistoryRecordPrefix = "\0h";
 
-    /// <summary>The system key of the <see cref="Entries.HistoryCoverage"/>.</summary>
+    /// <summary>The prefix of the former values of those records. They expire like the keys of users.</summary>
+    public const string FormerValuePrefix = "\0f";
+
+    /// <summary>The system key of the <see cref="History.HistoryCoverage"/>.</summary>
     public const string HistoryCoverage = "\0i";
+
+    /// <summary>The system key of the last <see cref="History.TimeJump"/>.</summary>
+    public const string TimeJump = "\0j";
 
     private const string RecordPrefix = "\0r";
     private const string ShortRecordPrefix = "\0s";
@@ -107,8 +114,11 @@ public static class SystemKeys
     /// <summary>Returns whether a key is that of a collection's page. Pages count toward the quota.</summary>
     public static bool IsPage(string key) => HasPrefix(key, PagePrefix);
 
-    /// <summary>Returns whether a key is that of a record of a history.</summary>
-    public static bool IsHistory(string key) => HasPrefix(key, HistoryPrefix);
+    /// <summary>Returns whether a key is that of a history's record or value. Both count toward the quota.</summary>
+    public static bool IsHistory(string key) => HasPrefix(key, HistoryRecordPrefix) || IsFormerValue(key);
+
+    /// <summary>Returns whether a key is that of a value in a history.</summary>
+    public static bool IsFormerValue(string key) => HasPrefix(key, FormerValuePrefix);
 
     /// <summary>Returns the key of a <see cref="DeferredTask"/>.</summary>
     public static string OfTask(TaskKind kind, string id) => $"{TaskPrefix}{(int)kind}{id}";
@@ -132,7 +142,7 @@ public static class SystemKeys
         || HasPrefix(key, TaskPrefix)
         || HasPrefix(key, ScriptPrefix)
         || IsHistory(key)
-        || key is EventFlags or HistoryCoverage;
+        || key is EventFlags or HistoryCoverage or TimeJump;
 
     /// <summary>Describes the kind of a system key if this version does not know it. Otherwise returns null.</summary>
     public static string? DescribeIfUnknown(string key)
@@ -151,7 +161,8 @@ public static class SystemKeys
             || IsHistory(key)
             || HasPrefix(key, ScriptPrefix)
             || HasPrefix(key, EvictionPrefix)
-            || key is IdempotencyExpiredThrough or ShortIdempotencyExpiredThrough or EventFlags or HistoryCoverage;
+            || key is IdempotencyExpiredThrough or ShortIdempotencyExpiredThrough
+            || key is EventFlags or HistoryCoverage or TimeJump;
         return isKnown ? null : $"a system key of kind '{key[1..Math.Min(2, key.Length)]}'";
     }
 
@@ -169,7 +180,7 @@ public static class SystemKeys
 
         if (IsHistory(key) || TaskKindOf(key) == TaskKind.TrimHistory)
         {
-            return $"(the history of {NameOf(IsHistory(key) ? key[HistoryPrefix.Length..] : TaskIdOf(key))})";
+            return $"(the history of {NameOf(IsHistory(key) ? key[HistoryRecordPrefix.Length..] : TaskIdOf(key))})";
         }
 
         if (IsSystem(key))

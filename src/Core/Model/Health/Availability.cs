@@ -134,17 +134,21 @@ public sealed record Availability(
         // observation.Primary holds the problems that the primary reports. It is null if the primary did not reply.
         if (observation.Primary is { } problems)
         {
-            return FindRefusal(problems);
+            return FindRefusal(problems, observation.Registry);
         }
 
         return observation.OlderStore is null ? WriteRefusal.PrimarySilent : WriteRefusal.StoreIsOlder;
     }
 
-    private static WriteRefusal FindRefusal(PrimaryProblems problems) =>
+    // Without the registry, neither a new secondary nor Masters:AllowOneDisk can replace a lost witness.
+    private static WriteRefusal FindRefusal(PrimaryProblems problems, RegistryState registry) =>
         problems switch
         {
             _ when problems.HasFlag(PrimaryProblems.DiskFailed) => WriteRefusal.DiskFailed,
+            _ when problems.HasFlag(PrimaryProblems.NoSecondDisk) && registry == RegistryState.Working =>
+                WriteRefusal.NoSecondDisk,
             _ when problems.HasFlag(PrimaryProblems.SecondaryLost) => WriteRefusal.SecondaryLost,
+            _ when problems.HasFlag(PrimaryProblems.NoSecondDisk) => WriteRefusal.NoSecondDisk,
             _ when problems.HasFlag(PrimaryProblems.TooFewInSync) => WriteRefusal.TooFewInSync,
             _ when problems.HasFlag(PrimaryProblems.Changing) => WriteRefusal.PrimaryChanging,
             _ when problems.HasFlag(PrimaryProblems.Stalled) => WriteRefusal.Stalled,

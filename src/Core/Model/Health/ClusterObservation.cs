@@ -52,6 +52,12 @@ public enum PrimaryProblems
 
     /// <summary>The free space of a master's disk is below its reserve.</summary>
     DiskLow = 128,
+
+    /// <summary>Writes wait, because the view has neither a secondary nor a witness that works.</summary>
+    NoSecondDisk = 256,
+
+    /// <summary>The witness has no room for further batches.</summary>
+    WitnessFull = 512,
 }
 
 /// <summary>The latest observation of the registry and the masters by one node.</summary>

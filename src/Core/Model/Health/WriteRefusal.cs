@@ -62,6 +62,9 @@ public enum WriteRefusal
 
     /// <summary>The free space of a master's disk is below its reserve. Deletes are still acknowledged.</summary>
     DiskLow = 16,
+
+    /// <summary>There is neither a secondary nor a witness that works, and <c>Masters:AllowOneDisk</c> is off.</summary>
+    NoSecondDisk = 17,
 }
 
 /// <summary>Builds the messages for refused writes and health checks, without a full stop.</summary>
@@ -120,7 +123,7 @@ public static class RefusalText
                 ? $"{primary} is lost, and {witness.Former.Name} cannot recover its writes from {partner}: "
                     + $"start {observation.View!.Primary.Name}, or force an election"
                 : $"{primary} is lost, and {witness.Former.Name} recovers its writes from {partner}",
-            WriteRefusal.MastersMissing when witness is not null && observation.DamagedNode is null =>
+            WriteRefusal.MastersMissing when witness is { LacksBase: false } && observation.DamagedNode is null =>
                 $"no in-sync master is alive ({inSync}): start it, or both {witness.Former.Name} and {partner}",
             WriteRefusal.MastersMissing when observation.DamagedNode is { } node =>
                 $"no in-sync master is alive ({inSync}): {OfDamage(node, observation.LostByDamage)}",
@@ -141,6 +144,7 @@ public static class RefusalText
             WriteRefusal.SecondaryLost =>
                 $"{primary} has lost {partner}, and it cannot continue without it: {OfRegistry(observation)}",
             WriteRefusal.TooFewInSync => TooFewInSync,
+            WriteRefusal.NoSecondDisk => OfSecondDisk(observation.View!, observation.Primary!.Value),
             WriteRefusal.Stalled => $"{primary} has ordered writes, but cannot persist them",
             WriteRefusal.QuotaReached => QuotaReached,
             WriteRefusal.DiskLow => DiskLow,
@@ -148,6 +152,24 @@ public static class RefusalText
             WriteRefusal.PrimaryChanging => $"{primary} is taking over, or handing its role over",
             _ => throw new ArgumentOutOfRangeException(nameof(refusal), refusal, "no reason"),
         };
+    }
+
+    /// <summary>Says what the writes of a primary without a second disk wait for.</summary>
+    public static string OfSecondDisk(MasterView view, PrimaryProblems problems)
+    {
+        string awaited = view.Other is { } learner
+            ? $"{learner.Name} has copied the data"
+            : "another node with Masters:Eligible=true runs, has room, and has copied the data";
+        if (view.Witness is { } witness)
+        {
+            string cure = problems.HasFlag(PrimaryProblems.WitnessFull)
+                ? "has room on its disk and in its log"
+                : "answers and writes again";
+            awaited = $"the witness {witness.Node.Name} {cure}, or until {awaited}";
+        }
+
+        return $"writes wait for a second disk, until {awaited}; "
+            + "'diststore config set Masters:AllowOneDisk true' lets them go on with one";
     }
 
     // Suggests a forced election only after the repair. An election before the repair would lose the data that the

@@ -21,6 +21,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     private const string ConfigurationKind = "configuration";
     private const string DiskKind = "disk";
     private const string WitnessKind = "witness";
+    private const string ClockKind = "clock";
     private const string LimpingKind = "limping";
     private const string LostWritesKind = "lost-writes";
     private const string NoMastersKind = "no-masters";
@@ -184,7 +185,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         {
             if (former?.Witness is not null && !view.OtherInSync)
             {
-                Warning(WitnessKind, $"Writes are on one disk, that of {view.Primary.Name}", reason);
+                Warning(WitnessKind, $"Only the disk of {view.Primary.Name} has the latest writes", reason);
             }
         }
         else if (witness.LogId != former?.Witness?.LogId)
@@ -195,9 +196,21 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         {
             Warning(WitnessKind, $"{witness.Former.Name} recovers the writes from {witness.Node.Name}", reason);
         }
+        else if (witness.LacksBase && !former.Witness.LacksBase)
+        {
+            Warning(WitnessKind, $"Only {view.Primary.Name} has all data until a secondary is in sync", reason);
+        }
     }
 
     internal void WitnessFailed(string reason) => Bad(WitnessKind, $"{node} cannot keep the log of a witness", reason);
+
+    internal void WritesWaitForDisk(string reason) => Bad(WitnessKind, "Writes wait for a second disk", reason);
+
+    internal void WritesGoOn() => Good(WitnessKind, "Writes no longer wait for a second disk");
+
+    internal void TimeIsOpen(string reason) => Bad(ClockKind, "The cluster's time is open", reason);
+
+    internal void TimeIsKnown() => Good(ClockKind, "The clocks agree on the cluster's time again");
 
     // The text names the primary, because in a failover this event precedes that of TookOver.
     internal void LearnerElected(string learner, string primary, string reason)

@@ -57,11 +57,13 @@ public sealed record InvalidationRequest(
 /// <param name="View">The primary's view.</param>
 /// <param name="Page">The changes.</param>
 /// <param name="PrimaryClock">The cluster's time, as the primary keeps it.</param>
+/// <param name="TimeDoubt">See <see cref="ClusterClock.Doubt"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationreply")]
 public sealed record InvalidationReply(
     [property: Id(0)] MasterView View,
     [property: Id(1)] InvalidationPage Page,
-    [property: Id(2)] DateTimeOffset? PrimaryClock = null
+    [property: Id(2)] DateTimeOffset? PrimaryClock = null,
+    [property: Id(3)] string? TimeDoubt = null
 );
 
 /// <summary>Polls any node for changes. Gateways and <c>CLIENT TRACKING</c> send it repeatedly.</summary>

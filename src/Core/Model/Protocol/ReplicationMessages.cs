@@ -90,7 +90,9 @@ public sealed record ReplicateRequest(
 /// The other master has persisted the log through this position; <see langword="null"/> if it refuses.
 /// </param>
 /// <param name="View">The newest view that the other master knows, if that master refuses.</param>
-/// <param name="IsDiskLow">True if the free space of the other master's disk is below its reserve.</param>
+/// <param name="IsDiskLow">
+/// True if the free space of the node's disk is below its reserve, or if the witness's log has reached its limit.
+/// </param>
 /// <param name="FreeBytes">That free space; <see langword="null"/> if it is unknown.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicatereply")]
 public sealed record ReplicateReply(

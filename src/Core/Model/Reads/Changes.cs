@@ -152,13 +152,18 @@ public sealed record ChangesQuery(
 /// </param>
 /// <param name="ReadAt">The applied position when the page was read.</param>
 /// <param name="Headers">The changed entries without their values, if the filter omits values.</param>
+/// <param name="EndsBatch">
+/// True if a watcher with all changes through this page has the state at the end of a batch, and so no part of a
+/// transaction. Other pages can lack a change whose key has changed again.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.changesresult")]
 public sealed record ChangesResult(
     [property: Id(1)] Entry[] Entries,
     [property: Id(4)] LogPosition Through = default,
     [property: Id(5)] LogPosition SnapshotThrough = default,
     [property: Id(6)] LogPosition ReadAt = default,
-    [property: Id(7)] EntryHeader[]? Headers = null
+    [property: Id(7)] EntryHeader[]? Headers = null,
+    [property: Id(8)] bool EndsBatch = false
 )
 {
     /// <summary>The number of changes.</summary>

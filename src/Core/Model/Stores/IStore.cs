@@ -163,6 +163,9 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan);
 
+    /// <summary>Runs a bounded series of reads on one snapshot, on a thread for listings.</summary>
+    ValueTask<T> ReadInSnapshotAsync<T>(Func<IKeyReader, T> read);
+
     /// <summary>Reads the latest change of each key after a sequence, in log order, from one snapshot.</summary>
     ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes);
 

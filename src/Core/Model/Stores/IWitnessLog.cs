@@ -13,6 +13,9 @@ namespace Diststore.Core.Model.Stores;
 /// </summary>
 public interface IWitnessLog
 {
+    /// <summary>The size at which the primary sends no further batch. It limits the time of a recovery.</summary>
+    const long MaxBytes = 4L << 30;
+
     /// <summary>The state after the last completed operation. Thread-safe.</summary>
     WitnessLogState State { get; }
 

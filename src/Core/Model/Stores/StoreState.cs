@@ -101,6 +101,18 @@ public sealed record StoreState(
     /// <summary>The <see cref="Entries"/> by database.</summary>
     public KeyCounts KeyCounts { get; init; } = new(new long[KeyCounts.Length]);
 
+    /// <summary>The part of <see cref="LiveBytes"/> that the histories of keys take.</summary>
+    public long HistoryBytes { get; init; }
+
+    /// <summary>The rest of <see cref="LiveBytes"/>. Only this part causes refusals and evictions.</summary>
+    public long KeyBytes => LiveBytes - HistoryBytes;
+
+    /// <summary>The cluster's time at the last applied batch or the last sync; null if it is unknown.</summary>
+    public DateTimeOffset? AppliedAt { get; init; }
+
+    /// <summary>The same at the end of the log. A clock that shows an earlier time is wrong.</summary>
+    public DateTimeOffset? LastTime => Pending.Count > 0 ? Pending[^1].OrderedAt : AppliedAt;
+
     /// <summary>The approximate size of all short-lived idempotency records on disk, in bytes.</summary>
     public long ShortIdempotencySize => ShortIdempotencyBytes + (ShortIdempotency.Count * IdempotencyOverheadBytes);
 
@@ -230,6 +242,7 @@ public sealed record StoreState(
         {
             Epochs = EpochsWith(applied),
             Applied = commit,
+            AppliedAt = applied[^1].OrderedAt,
             Pending = Pending.RemoveRange(0, count),
             Idempotency = Idempotency.WithExpired(expiredThrough),
             ShortIdempotency = ShortIdempotency.WithExpired(shortExpiredThrough),
@@ -417,6 +430,7 @@ public sealed record StoreState(
         return this with
         {
             Applied = page.Applied,
+            AppliedAt = page.ReadAt ?? AppliedAt,
             Epochs = page.Epochs,
             CompactedThrough = Math.Max(CompactedThrough, page.CompactedThrough),
             IsFullySynced = true,
@@ -562,6 +576,7 @@ public sealed record StoreState(
             Entries = Entries,
             KeyCounts = KeyCounts,
             LiveBytes = LiveBytes,
+            HistoryBytes = HistoryBytes,
             Digest = Digest,
             Idempotency = Idempotency,
             ShortIdempotency = ShortIdempotency,

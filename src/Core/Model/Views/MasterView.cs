@@ -41,6 +41,10 @@ public sealed record MasterId(
 /// <param name="Maintenance">The masters for which an operator announced a short stop.</param>
 /// <param name="ClusterIdentity">The <see cref="Views.ClusterIdentity"/>.</param>
 /// <param name="Witness">The witness, if any. Only a view without a secondary has one.</param>
+/// <param name="NeedsTwoDisks">
+/// True if writes wait while there is no second disk, unless <c>Masters:AllowOneDisk</c> is set. It is false with fewer
+/// than three voters. A timeline that begins with data on one disk gets it with its first secondary.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.view")]
 public sealed record MasterView(
     [property: Id(0)] long Epoch,
@@ -53,7 +57,8 @@ public sealed record MasterView(
     [property: Id(7)] RestartGrace? RestartGrace = null,
     [property: Id(8)] Maintenance? Maintenance = null,
     [property: Id(9)] Guid ClusterIdentity = default,
-    [property: Id(10)] Witness? Witness = null
+    [property: Id(10)] Witness? Witness = null,
+    [property: Id(11)] bool NeedsTwoDisks = false
 )
 {
     /// <inheritdoc cref="Witness.IsRecovering"/>

@@ -10,10 +10,19 @@ namespace Diststore.Core.Model.Views;
 /// <param name="IsRecovering">
 /// True if the primary is lost, and the former master replays the log as the learner. No node serves in such a view.
 /// </param>
+/// <param name="LacksBase">
+/// True if the former master has lost its store, or cannot replay the log. It then syncs from the primary like any other
+/// learner, and no recovery is possible.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.witness")]
 public sealed record Witness(
     [property: Id(0)] MasterId Node,
     [property: Id(1)] MasterId Former,
     [property: Id(2)] long LogId,
-    [property: Id(3)] bool IsRecovering = false
-);
+    [property: Id(3)] bool IsRecovering = false,
+    [property: Id(4)] bool LacksBase = false
+)
+{
+    /// <summary>The former master, unless the log <see cref="LacksBase"/>.</summary>
+    internal MasterId? Base => LacksBase ? null : Former;
+}

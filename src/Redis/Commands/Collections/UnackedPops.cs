@@ -17,8 +17,6 @@ internal static class UnackedPops
     private const int MaxElements = 1000;
     private const int MaxBytes = 2 << 20;
 
-    private const int MaxPopsPerFlushStep = 4096;
-
     // An extension rewrites the elements. So a larger pop gets a usual ack delay in addition to its timeout.
     private const int MaxSmallPopBytes = 16 << 10;
     private static readonly TimeSpan LargePopExtension = TimeSpan.FromSeconds(60);
@@ -123,25 +121,24 @@ internal static class UnackedPops
         return areAllBack ? null : $"{SystemKeys.NameOf(key)} has the member again";
     }
 
-    /// <summary>Deletes the next pops of a flush. Returns the position to go on after; empty at the end.</summary>
-    public static string Flush(KeySpace keys, string idPrefix, PrefixSet writable, string after)
+    /// <summary>Deletes the pops of a database, or of all, whose keys a token may write.</summary>
+    public static void Flush(KeySpace keys, int? database, PrefixSet writable)
     {
-        long usedBefore = keys.UsedBytes;
-        HeaderPage page = keys.Scan(KeyOf(idPrefix), after, MaxPopsPerFlushStep);
-        foreach (EntryHeader pop in page.Headers)
+        string prefix = KeyOf(database is { } number ? IdPrefixOf(number) : "");
+        string? after = "";
+        while (after is not null)
         {
-            if (writable.Contains(new PageReader(keys.ValueOf(pop.Key)!).Bytes().Span))
+            HeaderPage page = keys.Scan(prefix, after, HeaderScan.MaxRows);
+            foreach (EntryHeader pop in page.Headers)
             {
-                keys.DeleteExisting(pop.Key);
+                if (writable.IsAll || writable.Contains(new PageReader(keys.ValueOf(pop.Key)!).Bytes().Span))
+                {
+                    keys.DeleteExisting(pop.Key);
+                }
             }
 
-            if (keys.UsedBytes - usedBefore > Command.MaxBytes)
-            {
-                return pop.Key;
-            }
+            after = page.Next;
         }
-
-        return page.Next ?? "";
     }
 
     public static string KeyOf(string id) => SystemKeys.OfTask(TaskKind.RequeuePop, id);

@@ -37,6 +37,7 @@ public sealed class ClusterSettings : IClusterSettings
         Values = new OrderedDictionary<string, string>
         {
             ["Masters:MinInSync"] = $"{MinInSync}",
+            ["Masters:AllowOneDisk"] = AllowsOneDisk ? "true" : "false",
             ["Masters:RestartGrace"] = $"{RestartGrace}",
             ["Masters:TombstoneRetention"] = $"{TombstoneRetention}",
             ["Masters:IdempotencyRetention"] = $"{IdempotencyRetention}",
@@ -56,6 +57,9 @@ public sealed class ClusterSettings : IClusterSettings
 
     /// <inheritdoc/>
     public int MinInSync => _masters.MinInSync;
+
+    /// <inheritdoc/>
+    public bool AllowsOneDisk => _masters.AllowOneDisk;
 
     /// <inheritdoc/>
     public TimeSpan RestartGrace => _masters.RestartGrace.Value;

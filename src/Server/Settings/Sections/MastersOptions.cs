@@ -19,6 +19,12 @@ public sealed record MastersOptions
     public int MinInSync { get; set; } = 1;
 
     /// <summary>
+    /// With three or more voters, writes wait while there is neither a secondary nor a working witness. If true, they go
+    /// on, and the loss of the primary's disk loses them.
+    /// </summary>
+    public bool AllowOneDisk { get; set; }
+
+    /// <summary>
     /// Time for which deleted keys are remembered. After a longer absence, a watcher of changes must start over, and a
     /// master must copy all data.
     /// </summary>

@@ -37,6 +37,8 @@ public sealed partial class RegistryTests
 
         public VoterReport? Voters { get; set; }
 
+        public DiskSpace Space { get; set; }
+
         public bool HasSteppedDown { get; set; }
 
         public Guid Timeline { get; set; }
@@ -96,7 +98,7 @@ public sealed partial class RegistryTests
                     Reached: Reached
                 )
                 {
-                    Disk = new DiskReport(HasWritten: write),
+                    Disk = new DiskReport(HasWritten: write, Space: Space),
                 }
             );
         }
@@ -139,7 +141,10 @@ public sealed partial class RegistryTests
 
         public MasterView Store(FakeNode primary, FakeNode? other, bool inSync)
         {
-            View = new MasterView(5, Guid.NewGuid(), primary.Id, other?.Id, inSync, ClusterIdentity: Cluster);
+            View = new MasterView(5, Guid.NewGuid(), primary.Id, other?.Id, inSync, ClusterIdentity: Cluster)
+            {
+                NeedsTwoDisks = primary.Voters?.Voters.Length >= VoterReport.MinToSpareOne,
+            };
             foreach (FakeNode node in _nodes.Values)
             {
                 node.Remembers = View;

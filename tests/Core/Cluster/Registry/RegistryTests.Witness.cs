@@ -1,5 +1,6 @@
 using Diststore.Cluster.Registry;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Tests.Cluster.Registry;
@@ -46,7 +47,7 @@ public sealed partial class RegistryTests
     }
 
     [Fact]
-    public async Task A_witness_that_restarts_keeps_its_role_and_one_that_fails_again_loses_it()
+    public async Task A_witness_that_restarts_or_fails_keeps_its_role()
     {
         FakeNode c = await MakeWitnessAsync();
         MasterView view = _nodes.View!;
@@ -60,7 +61,22 @@ public sealed partial class RegistryTests
         await RoundAsync();
         MasterView? renewed = await _registry.DropWitnessAsync(view.Epoch, "lost");
         Assert.Equal(view.Witness! with { Node = back.Id }, renewed!.Witness);
-        Assert.Null((await _registry.DropWitnessAsync(renewed.Epoch, "refused"))!.Witness);
+        Assert.Equal(renewed, await _registry.DropWitnessAsync(renewed.Epoch, "refused"));
+    }
+
+    [Fact]
+    public async Task The_witness_is_a_node_with_room_that_is_no_voter()
+    {
+        _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
+        AddVoter("e");
+        _nodes.Add("d").Space = DiskSpace.Low;
+        FakeNode c = _nodes.Add("c");
+        await RoundAsync();
+
+        _nodes.Remove("b");
+        await RoundAsync();
+
+        Assert.Equal(c.Id, _nodes.View!.Witness?.Node);
     }
 
     [Theory]

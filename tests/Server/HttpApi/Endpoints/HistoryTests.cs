@@ -3,7 +3,9 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Diststore.Cluster.Context;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Diststore.Tests.Common.Redis;
@@ -17,6 +19,7 @@ public sealed class HistoryTests : IAsyncLifetime, IDisposable
     private static readonly string[] Tokens =
     [
         TestConfiguration.Line("root", "admin", "a"),
+        TestConfiguration.Line("reader", "read", "r"),
         TestConfiguration.Line("shop", "write", "s") + " config/shop/ read config/all/",
     ];
 
@@ -105,7 +108,7 @@ public sealed class HistoryTests : IAsyncLifetime, IDisposable
         _time.Advance(TimeSpan.FromSeconds(5));
         await _redis.AskAsync("DEL config/shop/a");
 
-        Assert.Equal(["#expiry 1", "shop 1", "shop absent"], await RecordsAsync("config/shop/a"));
+        Assert.Equal(["#expiry not kept", "shop not kept", "shop absent"], await RecordsAsync("config/shop/a"));
     }
 
     [Fact]
@@ -121,7 +124,7 @@ public sealed class HistoryTests : IAsyncLifetime, IDisposable
             await RecordsAsync("config/shop/a")
         );
         KeyPage all = await _server.Stored.ScanAsync(new KeyScan(After: null, 10_000, int.MaxValue, Tombstones: true));
-        Assert.Equal(20, all.Entries.Count(static entry => SystemKeys.IsHistory(entry.Key)));
+        Assert.Equal(2 * 20, all.Entries.Count(static entry => SystemKeys.IsHistory(entry.Key)));
         JsonNode history = await ReadAsync("/config/shop/a");
         Assert.True((DateTimeOffset)history["keys"]![0]!["completeSince"]! > (DateTimeOffset)history["completeSince"]!);
     }
@@ -163,7 +166,7 @@ public sealed class HistoryTests : IAsyncLifetime, IDisposable
     public async Task In_a_full_store_a_delete_makes_room(int bytes)
     {
         await PutAsync("config/a", new string('v', bytes));
-        Settings = Settings with { DataMaxBytes = _server.Stored.State.LiveBytes };
+        Settings = Settings with { DataMaxBytes = _server.Stored.State.KeyBytes };
         Assert.Equal(HttpStatusCode.InsufficientStorage, (await PutAsync("other", "1")).StatusCode);
 
         await _http.DeleteAsync("/v1/kv/config/a");
@@ -180,6 +183,162 @@ public sealed class HistoryTests : IAsyncLifetime, IDisposable
         await _http.DeleteAsync("/v1/kv/config/a");
 
         Assert.Equal(HttpStatusCode.Created, (await PutAsync("other", "1")).StatusCode);
+    }
+
+    [Fact]
+    public async Task Former_values_need_the_right_to_write_the_key()
+    {
+        await PutAsync("config/all/password", "secret");
+        await _http.DeleteAsync("/v1/kv/config/all/password");
+
+        foreach (string token in (string[])["r", "s"])
+        {
+            _http.DefaultRequestHeaders.Authorization = new("Bearer", token);
+            Assert.Equal(["root not kept", "root absent"], await RecordsAsync("config/all/password"));
+            Assert.DoesNotContain("c2VjcmV0", await _http.GetStringAsync("/v1/history?prefix=config/all/"));
+        }
+    }
+
+    [Fact]
+    public async Task A_replaced_value_leaves_the_store_when_it_would_have_expired()
+    {
+        await _redis.AskAsync("SET config/shop/a secret EX 100");
+        await _redis.AskAsync("SET config/shop/a other");
+        Assert.Equal(["shop secret", "shop absent"], await RecordsAsync("config/shop/a"));
+
+        _time.Advance(TimeSpan.FromSeconds(100));
+
+        Assert.Equal(["shop not kept", "shop absent"], await RecordsAsync("config/shop/a"));
+        await Eventually.TrueAsync("the value is gone", async () =>
+        {
+            KeyPage all = await _server.Stored.ScanAsync(new KeyScan(null, 10_000, int.MaxValue, Tombstones: false));
+            return !all.Entries.Any(static entry =>
+                entry.Value.IndexOf("secret"u8) >= 0 || entry.Value.IndexOf("c2VjcmV0"u8) >= 0
+            );
+        });
+    }
+
+    [Fact]
+    public async Task A_value_of_one_mebibyte_is_kept_and_needs_a_request_of_its_own()
+    {
+        string value = new('x', 1 << 20);
+        using HttpResponseMessage first = await PutAsync("config/a", value);
+        await PutAsync("config/a", "short");
+
+        JsonNode listed = (await ReadAsync("/config/a"))["keys"]![0]!["records"]![0]!["former"]!;
+
+        Assert.Equal((true, null), ((bool?)listed["kept"], listed["value"]));
+        Assert.Equal([$"root {value}"], await RecordsAsync($"config/a?version={first.Headers.ETag!.Tag.Trim('"')}"));
+    }
+
+    [Fact]
+    public async Task A_history_gives_up_its_oldest_values_before_a_write_is_refused()
+    {
+        const int Quota = 8 << 20;
+        Settings = Settings with { DataMaxBytes = Quota };
+        for (int round = 0; round < 21; round++)
+        {
+            for (int key = 0; key < 10; key++)
+            {
+                await PutAsync($"config/{key}", new string((char)('a' + round), 50_000));
+            }
+        }
+
+        Assert.InRange(_server.Stored.State.LiveBytes, 1_200_000, 500_000 + (Quota / 8) + 60_000);
+        Assert.StartsWith("root ttt", (await RecordsAsync("config/9"))[0]);
+
+        await _redis.AskAsync("AUTH a");
+        string session = new('s', 100_000);
+        for (int i = 0; i < 78; i++)
+        {
+            Assert.Equal("+OK", await _redis.AskAsync($"SET session:{i} {session}"));
+        }
+
+        await Eventually.TrueAsync(() => _server.Stored.State.LiveBytes < Quota);
+    }
+
+    [Fact]
+    public async Task A_history_causes_no_eviction()
+    {
+        Settings = Settings with { DataMaxBytes = 1 << 20, EvictableDatabases = [1] };
+        await _redis.SendAsync("AUTH a", "SELECT 1", $"SET cached {new string('c', 850_000)}");
+
+        for (int round = 0; round < 20; round++)
+        {
+            await PutAsync("config/a", new string((char)('a' + round), 20_000));
+        }
+
+        Assert.Equal(":1", await _redis.AskAsync("EXISTS cached"));
+    }
+
+    [Fact]
+    public async Task A_large_delete_adds_only_as_many_former_values_as_the_disk_has_room_for()
+    {
+        string[] keys = [.. Enumerable.Range(0, 100).Select(static i => $"config/shop/{i}")];
+        foreach (string key in keys)
+        {
+            await PutAsync(key, new string('x', 60_000));
+        }
+
+        _server.Stored.RecentFreeBytes = 4 << 20;
+
+        Assert.Equal(":100", await _redis.AskAsync($"DEL {string.Join(' ', keys)}"));
+
+        Assert.InRange(_server.Stored.State.LiveBytes, 500_000, 1 << 20);
+    }
+
+    [Fact]
+    public async Task Too_many_changes_in_one_command_leave_a_gap_and_no_records()
+    {
+        await PutAsync("config/a", "1");
+        const string Script = "for\ti=1,10001\tdo\tredis.call('set','config/shop/'..i,1)end";
+
+        await _redis.AskAsync($"EVAL {Script} 0");
+
+        Assert.Equal(10_002, _server.Stored.State.Entries);
+        JsonNode history = await ReadAsync("?prefix=config/");
+        Assert.Single(history["keys"]!.AsArray());
+        Assert.True((DateTimeOffset)history["completeSince"]! > _time.Start);
+    }
+
+    [Theory]
+    [InlineData(-10)]
+    [InlineData(10)]
+    public async Task After_a_correction_of_the_clock_no_record_seems_later_and_earlier_times_are_incomplete(
+        int minutes
+    )
+    {
+        await PutAsync("config/a", "1");
+        await PutAsync("config/a", "2");
+
+        _time.JumpWall(TimeSpan.FromMinutes(minutes));
+        DateTimeOffset corrected = _time.GetUtcNow().AddMilliseconds(-1);
+        await Eventually.TrueAsync("the jump is recorded", async () =>
+            (DateTimeOffset)(await ReadAsync("?prefix=config/"))["completeSince"]! >= corrected
+        );
+        _time.Advance(TimeSpan.FromMinutes(1));
+        await PutAsync("config/a", "3");
+
+        JsonNode history = await ReadAsync("/config/a");
+        DateTimeOffset[] times =
+        [
+            .. history["keys"]![0]!["records"]!.AsArray().Select(static one => (DateTimeOffset)one!["time"]!),
+        ];
+        Assert.InRange(times[0], corrected.AddMinutes(1), (DateTimeOffset)history["now"]!);
+        Assert.True(times[1] < (DateTimeOffset)history["timeJumpedAt"]!);
+    }
+
+    [Fact]
+    public async Task Forgetting_reports_an_error_of_its_command()
+    {
+        await PutAsync("config/a", "1");
+        await _server.Node.WriteAsync(
+            Transaction.Of(new Write(HistoryIndex.KeyOf("config/a"), [1], TimeToLive: TimeSpan.FromDays(1)))
+        );
+
+        using HttpResponseMessage response = await _http.DeleteAsync("/v1/history/config/a");
+
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);
     }
 
     [Fact]

@@ -15,8 +15,8 @@ namespace Diststore.Cluster.Replication.Primary.Cleanup;
 /// </summary>
 internal sealed class Eviction(NodeContext context)
 {
-    // Eviction stops at this share of the quota. A step frees more than it must, so that few writes wait for one.
-    private const double TargetShare = 0.89;
+    /// <summary>Eviction stops at this share of the quota. A step frees more than it must, so that few wait for one.</summary>
+    public const double TargetShare = 0.89;
 
     private const int MaxRowsPerStep = 4096; // limits rows of the change index and, separately, B+tree pages
     private const int MaxKeysPerStep = 1024;
@@ -55,7 +55,7 @@ internal sealed class Eviction(NodeContext context)
             return null;
         }
 
-        return await DeleteOldestAsync(databases, state.LiveBytes - (long)(TargetShare * settings.DataMaxBytes));
+        return await DeleteOldestAsync(databases, state.KeyBytes - (long)(TargetShare * settings.DataMaxBytes));
     }
 
     public void OnDone(WriteResult step)
@@ -119,7 +119,7 @@ internal sealed class Eviction(NodeContext context)
         bool IsEvictable(IndexedChange row) => databases.Contains(DatabasePrefixes.Of(row.Key));
     }
 
-    private bool IsNear(long quota) => quota > 0 && context.State.LiveBytes >= IClusterSettings.EvictionShare * quota;
+    private bool IsNear(long quota) => quota > 0 && context.State.KeyBytes >= IClusterSettings.EvictionShare * quota;
 
     private static long SizeOf(EntryHeader header) => header.Key.Length + header.ValueBytes;
 }

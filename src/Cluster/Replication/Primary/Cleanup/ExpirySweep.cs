@@ -1,4 +1,5 @@
 using Diststore.Cluster.Context;
+using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -9,7 +10,12 @@ namespace Diststore.Cluster.Replication.Primary.Cleanup;
 /// <summary>
 /// Replaces the entries that have expired by the cluster's time with tombstones. Node scheduler only.
 /// </summary>
-internal sealed class ExpirySweep(NodeContext context, PrimaryState primary, WriteScheduler writeScheduler)
+internal sealed class ExpirySweep(
+    NodeContext context,
+    PrimaryState primary,
+    WriteScheduler writeScheduler,
+    TimeJumpDetector timeJumps
+)
 {
     /// <summary>The pause after a search that has found no more work.</summary>
     public static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
@@ -26,11 +32,13 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryState primary, Wri
             IReadOnlyList<EntryHeader> expired = [];
             if (primary.MayOrderWrites)
             {
-                expired = await context.Store.ReadExpiredAsync(context.UtcNow, MaxKeysPerRound);
+                expired = await context.Store.ReadExpiredAsync(timeJumps.Read(), MaxKeysPerRound);
             }
 
             // The sweep also pauses if its write was refused, for instance because too few masters are in sync.
-            bool isWritten = expired.Count > 0 && await ExpireAsync(expired.Select(static entry => entry.Key));
+            // A jump of the time is recorded with the next batch, so it needs one even if no key has expired.
+            bool needsBatch = expired.Count > 0 || timeJumps.HasJumped;
+            bool isWritten = needsBatch && await ExpireAsync(expired.Select(static entry => entry.Key));
             if (!isWritten || !IsFullRound(expired))
             {
                 await context.DelayToNextPeriod(Period);

@@ -1,6 +1,8 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Evaluation;
+using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Cluster.Replication.Primary.Writes;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
@@ -9,8 +11,9 @@ using Diststore.Core.Model.Writes;
 namespace Diststore.Cluster.Replication.Primary.Cleanup;
 
 /// <summary>
-/// Makes room between two batches of clients: deletes the B+tree pages of deleted collections, and evicts keys. These
-/// steps do not wait in the queue, where fast writers would outrun them. Node scheduler only.
+/// Makes room between two batches of clients: deletes the B+tree pages of deleted collections and the oldest records
+/// of histories, and evicts keys. These steps do not wait in the queue, where fast writers would outrun them.
+/// Node scheduler only.
 /// </summary>
 internal sealed class SpaceReclaimer(
     NodeContext context,
@@ -18,6 +21,7 @@ internal sealed class SpaceReclaimer(
     WriteScheduler writeScheduler,
     BatchEvaluator evaluator,
     DeferredTaskRunner tasks,
+    HistoryShare historyShare,
     Eviction eviction
 )
 {
@@ -54,7 +58,9 @@ internal sealed class SpaceReclaimer(
 
         // The pages of deleted collections count against the quota, so they go first. Otherwise eviction would delete
         // live keys while garbage takes the room.
-        WriteRequest? step = await tasks.NextPageDeletionsAsync(eviction.NeedsRoom) ?? await eviction.NextStepAsync();
+        WriteRequest? step = await tasks.NextPageDeletionsAsync(eviction.NeedsRoom)
+            ?? (WriteRequest?)await historyShare.NextStepAsync()
+            ?? await eviction.NextStepAsync();
         _lastStep = step is null ? null : (new WaitingWrite(step) { IsEviction = step is Transaction }, primary.View);
         return _lastStep?.Write;
     }
@@ -65,7 +71,8 @@ internal sealed class SpaceReclaimer(
         _steps++;
 
         // A step that was refused because the view has changed is repeated. The next batch could get OOM otherwise.
-        bool hasFailed = reply.Outcome != WriteOutcome.Done && primary.View == view;
+        bool hasError = reply.Result.Pipelines is [{ Results: [{ Status: CommandStatus.Error }] }];
+        bool hasFailed = hasError || (reply.Outcome != WriteOutcome.Done && primary.View == view);
         TimeSpan elapsed = context.TimeSince(_beganAt);
         bool isTimeUp = evaluator.Problems.HasFlag(PrimaryProblems.QuotaReached)
             ? elapsed >= MaxUrgentTime && _steps >= MinUrgentSteps

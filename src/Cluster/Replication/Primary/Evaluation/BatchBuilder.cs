@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Diststore.Cluster.Replication.Idempotency;
+using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
@@ -26,13 +27,13 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     // both.
     private readonly Dictionary<string, int> _referenceChanges = [];
 
-    /// <summary>The keys that have a history.</summary>
-    public PrefixSet HistoryKeys { get; init; }
-
-    /// <summary>The changes of those keys, in order, for the <see cref="HistoryRecorder"/>.</summary>
+    /// <summary>The changes of the keys that have a history, in order, for the <see cref="HistoryRecorder"/>.</summary>
     public List<Replacement> Replacements { get; } = [];
 
     public bool IsEmpty => _entries.Count == 0;
+
+    /// <summary>The size of the entries so far.</summary>
+    public long Bytes => _entries.Sum(static entry => (long)entry.SizeBytes);
 
     /// <summary>The position of the batch's last entry so far, or the end of the log.</summary>
     public LogPosition LastPosition => _entries.Count > 0 ? _entries[^1].Version : logEnd;
@@ -72,7 +73,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         WriteEvaluation evaluation = request is Transaction transaction
             ? evaluator.Evaluate(transaction, full)
             : full ?? evaluator.Evaluate((TransactionGroup)request);
-        bool needsRecord = evaluation.Wrote || request.IsRepeat;
+        bool needsRecord = evaluation.Wrote || (request.IsRepeat && evaluation.Status != WriteOutcome.Unavailable);
         if (request.IdempotencyToken is not { } token || !needsRecord)
         {
             return evaluation;
@@ -220,7 +221,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         Entry entry = change with { Version = new LogPosition(keys.FirstPosition.Epoch, LastPosition.Sequence + 1) };
         _entries.Add(entry);
         KeyState former = keys.Stored.GetValueOrDefault(entry.Key);
-        if (HistoryKeys.Contains(entry.Key) && !SystemKeys.IsSystem(entry.Key))
+        if (keys.HistoryKeys.Contains(entry.Key) && !SystemKeys.IsSystem(entry.Key))
         {
             Replacements.Add(new Replacement(entry, former, writer));
         }

@@ -1,9 +1,11 @@
 using Diststore.Cluster.Context;
+using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -17,14 +19,17 @@ internal sealed class BatchEvaluator(
     LogTail log,
     ReplicaProgress otherMaster,
     PubSubBroker broker,
-    Handover handover
+    Handover handover,
+    HistoryShare historyShare,
+    TimeJumpDetector timeJumps
 )
 {
     // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
     // Short-lived records have a separate limit, NodeSettings.ShortIdempotencyMaxBytes.
     private const long MaxIdempotencyRecords = 1_000_000;
 
-    private readonly HistoryRecorder _history = new(context);
+    private PrefixSet _coveredKeys; // those of the applied HistoryCoverage
+    private PendingFlushes _flushes = PendingFlushes.None; // as of the last applied batch
 
     /// <summary>The cluster's flags for keyspace events, as of the last applied batch.</summary>
     public KeyEventMask EventFlags { get; private set; }
@@ -77,7 +82,7 @@ internal sealed class BatchEvaluator(
         get
         {
             long quota = context.ClusterSettings.DataMaxBytes;
-            if (quota > 0 && context.State.LiveBytes >= quota)
+            if (quota > 0 && context.State.KeyBytes >= quota)
             {
                 return WriteRefusal.QuotaReached;
             }
@@ -90,23 +95,34 @@ internal sealed class BatchEvaluator(
         Math.Min(context.Store.RecentFreeBytes ?? long.MaxValue, otherMaster.FreeBytes ?? long.MaxValue)
         / CommandLimits.DiskBytesPerWrittenByte;
 
-    /// <summary>Loads <see cref="EventFlags"/>. Call it when the batches of earlier primaries are applied.</summary>
+    /// <summary>Loads the system keys that each batch needs. Call it when earlier primaries' batches are applied.</summary>
     public async ValueTask StartAsync()
     {
-        // Avoid the await if the entry is in memory. If this primary becomes ready only after a wait, its data counts
-        // as fresh only from its next poll.
-        if (!context.Store.TryRead(SystemKeys.EventFlags, out Entry? eventFlags))
-        {
-            eventFlags = await context.Store.ReadAsync(SystemKeys.EventFlags);
-        }
-
+        Entry? eventFlags = await ReadAsync(SystemKeys.EventFlags);
         EventFlags = eventFlags is null ? KeyEventMask.None : (KeyEventMask)SystemKeys.ReadSequence(eventFlags);
+        _coveredKeys = new HistoryCoverage((await ReadAsync(SystemKeys.HistoryCoverage))?.Value).Keys;
+        _flushes = PendingFlushes.Decode((await ReadAsync(PendingFlushes.Key))?.Value);
+
+        // Avoids the wait if the entry is in memory. If this primary becomes ready only after a wait, its data counts
+        // as fresh only from its next poll.
+        ValueTask<Entry?> ReadAsync(string key) =>
+            context.Store.TryRead(key, out Entry? entry) ? new(entry) : context.Store.ReadAsync(key);
     }
 
     /// <summary>Takes over the flags and the figures of a batch that is applied.</summary>
     public void OnCommitted(KeySpace keys)
     {
         EventFlags = keys.EventFlags;
+        _coveredKeys = keys.HistoryKeys;
+        if (keys.Stored.TryGetValue(PendingFlushes.Key, out KeyState flushes))
+        {
+            _flushes = PendingFlushes.Decode(flushes.Value);
+        }
+
+        if (keys.StoredVersionOf(SystemKeys.TimeJump) >= keys.FirstPosition)
+        {
+            timeJumps.HasJumped = false;
+        }
         PeakBytes = Math.Max(PeakBytes, context.State.LiveBytes);
         ExpiredKeys += keys.ExpiredKeys.Count;
         context.Instruments.EntriesExpired(keys.ExpiredKeys.Count);
@@ -141,8 +157,11 @@ internal sealed class BatchEvaluator(
         bool isLarge = writes[0].IsLarge;
         bool needsCommandThread = isLarge || commands.Exists(write => BatchPlanner.NeedsCommandThread(write, states));
         Random random = needsCommandThread ? new Random(context.Random.Next()) : context.Random;
-        var keys = new KeySpace(states, context.UtcNow, context.Time, random)
+        var keys = new KeySpace(states, timeJumps.Read(), context.Time, random)
         {
+            TimeDoubt = context.Clock.Doubt,
+            HistoryKeys = context.ClusterSettings.HistoryKeys,
+            Flushes = _flushes,
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
             Timeline = view.Timeline,
             GrowthRefusal = usage.GrowthRefusal,
@@ -151,15 +170,18 @@ internal sealed class BatchEvaluator(
             Subscriptions = needsCommandThread ? broker.ListSubscriptions() : [],
             EventFlags = EventFlags,
             Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
-            AreLongRepliesLarge = !isLarge && context.Settings.LargeLimits is not null,
+            MayRunAsLarge = !isLarge && context.Settings.LargeLimits is not null,
         };
-        var builder = new BatchBuilder(keys, logEnd, usage) { HistoryKeys = context.ClusterSettings.HistoryKeys };
+        var builder = new BatchBuilder(keys, logEnd, usage);
+        bool hasTimeJumped = timeJumps.HasJumped;
 
         // All writes of a batch are concurrent, so the commands may come last.
         foreach (WaitingWrite write in fitting.Where(static write => write.Request is not CommandRequest))
         {
-            write.Evaluation = builder.Evaluate(write);
+            write.Evaluation = keys.HasReplacedEnough ? null : builder.Evaluate(write);
         }
+
+        commands = keys.HasReplacedEnough ? [] : commands;
 
         if (needsCommandThread)
         {
@@ -177,7 +199,18 @@ internal sealed class BatchEvaluator(
             builder.Evaluate(commands, new PipelineEvaluator(keys, context, hasTimeLimit: false));
         }
 
-        await _history.RecordAsync(builder, keys);
+        bool hasOtherPrefixes = keys.HistoryKeys != _coveredKeys && !builder.IsEmpty;
+        if (builder.Replacements.Count > 0 || hasOtherPrefixes || hasTimeJumped)
+        {
+            var history = new HistoryRecorder(builder, keys, historyShare.RoomIn(builder.Bytes));
+            await PipelineEvaluator.RunOnAsync(
+                context.Services.CommandThread,
+                context,
+                keys,
+                _ => history.Record(hasTimeJumped),
+                handover.RunAsync
+            );
+        }
         return new EvaluatedBatch(
             view,
             logEnd,

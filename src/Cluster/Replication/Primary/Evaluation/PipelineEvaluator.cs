@@ -2,6 +2,7 @@ using Diststore.Cluster.Context;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
 
@@ -110,7 +111,7 @@ internal sealed class PipelineEvaluator(
             AddVersions(result.Results[i].OtherKeys, versions);
         }
 
-        if (versions.Count <= Command.MaxKeys)
+        if (versions.Count <= Command.MaxKeys && pipeline is not [ContinueFlush])
         {
             return result with
             {
@@ -135,11 +136,13 @@ internal sealed class PipelineEvaluator(
     {
         int messagesBefore = keys.Messages.Count;
         int queryReplyBytes = 0;
+        string? waitReason = null;
         var results = new List<CommandResult>(pipeline.Length);
         foreach (Command command in pipeline)
         {
             bool hasRoom = results.Count == 0 || !IsFull || MayFollowInFullBatch(pipeline[results.Count - 1], command);
-            if (!hasRoom || (command.IsPublish && keys.IsBacklogFull))
+            waitReason = command.IsPublish && keys.IsBacklogFull ? RefusalText.BacklogFull : null;
+            if (!hasRoom || waitReason is not null)
             {
                 break;
             }
@@ -156,6 +159,7 @@ internal sealed class PipelineEvaluator(
             queryReplyBytes += isQueryInBatch ? result.Reply?.Length ?? 0 : 0;
             if (result.Status == CommandStatus.TooCostly || queryReplyBytes > MaxQueryReplyBytes)
             {
+                waitReason = keys.WaitReason;
                 break;
             }
 
@@ -168,7 +172,10 @@ internal sealed class PipelineEvaluator(
         }
 
         bool hasPublished = keys.Messages.Count > messagesBefore;
-        return new PipelineResult([.. results], Versions: [], hasPublished ? keys.FirstPosition : null);
+        return new PipelineResult([.. results], Versions: [], hasPublished ? keys.FirstPosition : null)
+        {
+            WaitReason = waitReason,
+        };
     }
 
     // Light commands on one key give one entry, however many they are. If they were split, each SETBIT of a pipeline

@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
@@ -19,10 +20,16 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
     public WriteEvaluation Evaluate(Transaction request, WriteEvaluation? refusal = null) =>
         FindRefusal(request) ?? refusal ?? Perform(request);
 
-    /// <summary>Does each transaction of a group that is not refused. A fence does none.</summary>
+    /// <summary>
+    /// Does each transaction of a group that is not refused. A fence does none. If the batch gets full, the sender
+    /// repeats the rest.
+    /// </summary>
     public WriteEvaluation Evaluate(TransactionGroup group)
     {
-        WriteEvaluation[] each = group.IsRepeat ? [] : Array.ConvertAll(group.Transactions, one => Evaluate(one));
+        IEnumerable<Transaction> fitting = group.Transactions.TakeWhile(_ =>
+            !group.IsRepeat && !keys.HasReplacedEnough
+        );
+        WriteEvaluation[] each = [.. fitting.Select(one => Evaluate(one))];
         bool wrote = Array.Exists(each, static one => one.Wrote);
         return new WriteEvaluation(WriteOutcome.Done, batch.LastPosition, wrote, Transactions: each);
     }
@@ -59,6 +66,14 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
         {
             string detail = $"its values come to {bytes} bytes, more than the limit of {limit} (Limits:MaxValueBytes)";
             return new WriteEvaluation(WriteOutcome.TooLarge, Detail: detail);
+        }
+
+        if (
+            keys.TimeDoubt is { } doubt
+            && Array.Exists(request.Operations, one => one.ExpiryFrom(keys.Now) is not null)
+        )
+        {
+            return new WriteEvaluation(WriteOutcome.Unavailable, Detail: doubt);
         }
 
         if (keys.IsStoreFull && request.Operations.Sum(GrowthOf) > 0)

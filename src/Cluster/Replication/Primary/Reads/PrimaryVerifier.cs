@@ -2,6 +2,7 @@ using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Cluster.Replication.Primary.Reads;
@@ -11,6 +12,7 @@ internal sealed class PrimaryVerifier(
     NodeContext context,
     PrimaryState primary,
     ReplicaProgress otherMaster,
+    RegistryRequests registry,
     ViewTracker views,
     ReadLease readLease,
     ReadSourceTracker readSource
@@ -91,7 +93,12 @@ internal sealed class PrimaryVerifier(
             return false;
         }
 
-        bool isConfirmed = await otherMaster.ConfirmAsync(view);
+        // A lost witness can stay in the view for long. The registry stores a recovery before it begins, so it can confirm
+        // the view instead. It grants no lease.
+        bool asksRegistry = primary.WitnessTrouble != PrimaryProblems.None && otherMaster.IsMissing;
+        bool isConfirmed = asksRegistry
+            ? await registry.IsViewStillStoredAsync()
+            : await otherMaster.ConfirmAsync(view);
         if (!isConfirmed || primary.HasEnded || primary.View != view)
         {
             return false;
@@ -99,7 +106,10 @@ internal sealed class PrimaryVerifier(
 
         // No other node can replace a primary that is alone, so its data stays current until another master joins.
         FreshnessTimestamp primaryAsOf = otherMaster.IsAlone ? FreshnessTimestamp.Always : askedAt;
-        readLease.Extend(view, primaryAsOf);
+        if (!asksRegistry)
+        {
+            readLease.Extend(view, primaryAsOf);
+        }
 
         // Until the primary is ready, it may not have applied all acknowledged writes of earlier primaries.
         if (primary.IsReady)

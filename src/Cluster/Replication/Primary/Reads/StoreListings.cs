@@ -8,7 +8,10 @@ using Diststore.Core.Model.Stores;
 
 namespace Diststore.Cluster.Replication.Primary.Reads;
 
-/// <summary>Reads the pages of listings from a master's store. Node scheduler only.</summary>
+/// <summary>
+/// Reads the pages of listings from a master's store. Each page comes from one snapshot, so it never shows a part of a
+/// transaction. Node scheduler only.
+/// </summary>
 internal sealed class StoreListings(NodeContext context, RecentChanges changes)
 {
     /// <summary>
@@ -23,7 +26,7 @@ internal sealed class StoreListings(NodeContext context, RecentChanges changes)
     private const int ValuesWeight = 8;
 
     // The maximum number of scans of the store for one request that counts keys. Each scan reads a limited number of
-    // rows, so other work can run in between.
+    // rows.
     private const int MaxCountScans = 16;
 
     private readonly UnchangedPages _unchanged = new(context, changes);
@@ -51,55 +54,54 @@ internal sealed class StoreListings(NodeContext context, RecentChanges changes)
 
         async Task<Reply<ListResult>> ReadPageAsync()
         {
-            ListResult page = await (query.Fields == ListFields.Count ? CountAsync(query, now) : ListAsync(query, now));
+            // System keys are never listed.
+            ListResult page = SystemKeys.IsSystem(query.Prefix)
+                ? new ListResult(Keys: [], Next: null, context.State.Applied)
+                : await context.Store.ReadInSnapshotAsync(store =>
+                    query.Fields == ListFields.Count ? Count(store, query, now) : List(store, query, now)
+                );
             page = page with { Timeline = timeline, TimeToLive = page.TimeToLive - context.TimeSince(began) };
             _unchanged.Keep(query, page);
             return page;
         }
     }
 
-    private static ListedKey ToListedKey(EntryHeader header, byte[]? value = null) =>
-        new(header.Key, header.Version, header.ValueBytes, header.Format, header.ExpiresAt, value);
-
-    // The values are read after the keys. In between, a key may have been overwritten or deleted, so the page may show
-    // changes that are newer than page.Applied. That is harmless: a client that continues with the change feed from
-    // that position receives these changes again.
-    private async Task<ListResult> ListAsync(ListQuery query, DateTimeOffset now)
+    private static ListResult List(IKeyReader store, ListQuery query, DateTimeOffset now)
     {
         int limit = Math.Clamp(query.Limit, 1, ListQuery.MaxLimit);
-        HeaderPage page = await context.Store.ScanUserHeadersAsync(
-            new HeaderScan(query.Prefix, query.After, limit, ListQuery.MaxBytes, now)
-        );
-        IEnumerable<ListedKey> listed = page.Headers.Select(static header => ToListedKey(header));
-        if (query.Fields == ListFields.Values)
+        HeaderPage page = store.ScanHeaders(new HeaderScan(query.Prefix, query.After, limit, ListQuery.MaxBytes, now));
+        bool hasValues = query.Fields == ListFields.Values;
+        string? next = page.Next;
+        List<ListedKey> keys = [];
+        long bytes = 0;
+        foreach (EntryHeader header in page.Headers)
         {
-            string[] names = [.. page.Headers.Select(static header => header.Key)];
-            IReadOnlyList<Entry?> entries = (await context.Store.ReadManyAsync(names, ListQuery.MaxBytes)).Entries;
-            listed = entries
-                .OfType<Entry>()
-                .Where(entry => !entry.IsTombstone && !entry.HasExpired(now))
-                .Select(static entry => ToListedKey(EntryHeader.Of(entry), entry.Value));
+            bytes += Entry.SizeOfKey(header.Key) + header.ValueBytes;
+            if (hasValues && keys.Count > 0 && bytes > ListQuery.MaxBytes)
+            {
+                next = keys[^1].Key;
+                break;
+            }
 
-            // If not all values fit, the next page continues after the last key whose value was read.
-            page = entries.Count < names.Length ? page with { Next = names[entries.Count - 1] } : page;
+            byte[]? value = hasValues ? store.Read(header.Key, needsValue: true).Value : null;
+            keys.Add(new(header.Key, header.Version, header.ValueBytes, header.Format, header.ExpiresAt, value));
         }
 
-        ListedKey[] keys = [.. listed];
-        return new ListResult(keys, page.Next, page.Applied, TimeToLive: keys.Min(static key => key.ExpiresAt) - now);
+        return new ListResult([.. keys], next, page.Applied, TimeToLive: keys.Min(static key => key.ExpiresAt) - now);
     }
 
-    // The result has the position of its first scan, so that a cache drops it at any later change.
-    private async Task<ListResult> CountAsync(ListQuery query, DateTimeOffset now)
+    private static ListResult Count(IKeyReader store, ListQuery query, DateTimeOffset now)
     {
-        var total = new ListResult(Keys: [], query.After, context.State.Applied);
+        var total = new ListResult(Keys: [], query.After, Position: default);
         for (int scans = 0; scans == 0 || (total.Next is not null && scans < MaxCountScans); scans++)
         {
-            HeaderPage page = await context.Store.ScanUserHeadersAsync(
+            HeaderPage page = store.ScanHeaders(
                 new HeaderScan(query.Prefix, total.Next, int.MaxValue, int.MaxValue, now)
             );
             total = total with
             {
                 Next = page.Next,
+                Position = page.Applied,
                 Count = total.Count + page.Headers.Length,
                 ValueBytes = total.ValueBytes + page.Headers.Sum(static header => (long)header.ValueBytes),
                 TimeToLive = page.Headers.Select(header => header.ExpiresAt - now).Append(total.TimeToLive).Min(),

@@ -19,9 +19,9 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     // time, the committed position is sent in a message of its own.
     private static readonly TimeSpan CommitNoticeDelay = TimeSpan.FromMilliseconds(5);
 
-    // Only a reply shows that the other master's disk has room again. While it lacks room, writes are refused, so
+    // Only a reply shows that the node has room again, or that the witness is back. Until then writes are refused, so
     // there may be no batch to reply to. The link then repeats the committed position at this interval.
-    private static readonly TimeSpan LowDiskPeriod = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan RecoveryCheckPeriod = TimeSpan.FromMilliseconds(250);
 
     private readonly AsyncCondition _changed = new();
     private TimeSpan _lastGracePeriod; // that of the last batch that was sent
@@ -54,8 +54,13 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     /// <summary>The free disk space that the other master has last reported; null if it is unknown.</summary>
     public long? FreeBytes { get; private set; }
 
-    private bool LacksRoom =>
-        IsDiskLow || FreeBytes / CommandLimits.DiskBytesPerWrittenByte < context.Settings.LargeLimits?.WrittenBytes;
+    /// <summary>True if the witness has failed a call, and has accepted no message since.</summary>
+    public bool HasFailed { get; set; }
+
+    private bool AwaitsRecovery =>
+        HasFailed
+        || IsDiskLow
+        || FreeBytes / CommandLimits.DiskBytesPerWrittenByte < context.Settings.LargeLimits?.WrittenBytes;
 
     /// <summary>
     /// Starts to send batches after <paramref name="sequence"/>. The logs of both masters are equal through that
@@ -85,13 +90,13 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             {
                 await SendAsync(batch);
             }
-            else if (isCommitKnown && !LacksRoom)
+            else if (isCommitKnown && !AwaitsRecovery)
             {
                 await _changed.WaitAsync();
             }
             else
             {
-                TimeSpan delay = isCommitKnown ? LowDiskPeriod : CommitNoticeDelay;
+                TimeSpan delay = isCommitKnown ? RecoveryCheckPeriod : CommitNoticeDelay;
                 bool wasWoken = await _changed.WaitAsync(delay, context.Time, context.Stopping);
                 if (!wasWoken && owner.IsCurrent(this))
                 {
@@ -121,10 +126,11 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             return;
         }
 
+        IsDiskLow = reply?.IsDiskLow == true;
         if (reply?.Persisted is { } persisted)
         {
+            HasFailed = false;
             CommitKnownToPeer = request.Commit.Sequence;
-            IsDiskLow = reply.IsDiskLow;
             FreeBytes = reply.FreeBytes;
             AcknowledgedSequence = Math.Max(AcknowledgedSequence, persisted.Sequence);
             AcceptedAsOf = sentAt;

@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using Diststore.Cluster.Context;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -35,9 +36,8 @@ internal sealed class ReplicaProgress(
 
     private static readonly Refusal Compacted = new(RefusalCode.Gone, "tombstones that the learner needs were purged");
 
-    private PeerLink? _link; // set while batches are sent
-    private PeerLink? _witness;
-    private bool _isDroppingWitness;
+    private PeerLink[] _required = []; // the links that must acknowledge each batch
+    private bool _isReportingWitness;
     private CancellationTokenSource _viewEnded = new();
     private long _attempt; // number of the learner's current sync attempt
 
@@ -63,27 +63,28 @@ internal sealed class ReplicaProgress(
         State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
 
     /// <summary>True if there is neither a synchronous replica nor a witness, so that no node can take over.</summary>
-    public bool IsAlone => SynchronousReplica is null && _witness is null;
+    public bool IsAlone => _required is [];
 
     /// <summary>
     /// The last sequence that the synchronous replica and the witness have persisted; -1 if unknown,
     /// <see cref="long.MaxValue"/> if this primary <see cref="IsAlone"/>.
     /// </summary>
     public long AcknowledgedSequence =>
-        Math.Min(_link?.AcknowledgedSequence ?? long.MaxValue, _witness?.AcknowledgedSequence ?? long.MaxValue);
+        IsAlone ? long.MaxValue : _required.Min(static link => link.AcknowledgedSequence);
 
     /// <summary>True if writes wait for a master or a witness that does not answer, or that is being dropped.</summary>
     public bool IsMissing =>
-        State == ReplicaState.Dropping || _isDroppingWitness || (_witness ?? _link)?.Confirmations.IsSilent == true;
+        State == ReplicaState.Dropping
+        || Array.Exists(_required, static link => link.HasFailed || link.Confirmations.IsSilent);
 
     /// <inheritdoc cref="PeerLink.IsDiskLow"/>
-    public bool IsDiskLow => _link?.IsDiskLow == true;
+    public bool IsDiskLow => Array.Exists(_required, static link => link.IsDiskLow);
 
-    /// <inheritdoc cref="PeerLink.FreeBytes"/>
-    public long? FreeBytes => _link?.FreeBytes;
+    /// <summary>The least free space that the synchronous replica and the witness have reported, if any.</summary>
+    public long? FreeBytes => _required.Min(static link => link.FreeBytes);
 
     /// <summary>True if the synchronous replica may not have applied the last committed batch yet.</summary>
-    public bool IsApplying => _link?.CommitKnownToPeer < context.State.Applied.Sequence;
+    public bool IsApplying => ReplicaLink?.CommitKnownToPeer < context.State.Applied.Sequence;
 
     /// <summary>
     /// The number of writes in the log that the other master has not confirmed; null if there is no other master, or
@@ -105,12 +106,25 @@ internal sealed class ReplicaProgress(
 
     private MasterView View => primary.View;
 
+    // The link to the other master, while batches are sent.
+    private PeerLink? ReplicaLink
+    {
+        get => Array.Find(_required, static link => !link.IsToWitness);
+        set => _required = [.. new[] { value, WitnessLink }.OfType<PeerLink>()];
+    }
+
+    private PeerLink? WitnessLink
+    {
+        get => Array.Find(_required, static link => link.IsToWitness);
+        set => _required = [.. new[] { ReplicaLink, value }.OfType<PeerLink>()];
+    }
+
     public void Enter(MasterView view)
     {
         if (State == ReplicaState.Dropping && _dropReason is { } reason && !view.OtherInSync)
         {
-            context.Log.Dropped(_link!.Peer, reason, view.Epoch);
-            context.Events.OutOfSync(_link.Peer.Name, reason, view.Epoch);
+            context.Log.Dropped(ReplicaLink!.Peer, reason, view.Epoch);
+            context.Events.OutOfSync(ReplicaLink.Peer.Name, reason, view.Epoch);
         }
 
         if (view.OtherInSync || view.Other?.Name != _confirmedBy)
@@ -127,20 +141,20 @@ internal sealed class ReplicaProgress(
         if (view.OtherInSync && view.Other is { } other)
         {
             readSource.StartAgingData();
-            _link = new PeerLink(context, view, other, log, this);
+            ReplicaLink = new PeerLink(context, view, other, log, this);
             TransitionTo(ReplicaState.InSync);
-            context.Supervise(ReconcileLogAsync(_link, view));
+            context.Supervise(ReconcileLogAsync(ReplicaLink, view));
         }
 
-        _isDroppingWitness = false;
-        _witness = null;
+        _isReportingWitness = false;
+        WitnessLink = null;
         if (view.Witness is { } witness)
         {
             // The former master or the witness has each batch that this node has applied. The logs need no
             // reconciliation, because a batch replaces any that the witness has for the same sequences.
             readSource.StartAgingData();
-            _witness = new PeerLink(context, view, witness.Node, log, this) { IsToWitness = true };
-            _witness.StartAt(context.State.Applied.Sequence);
+            WitnessLink = new PeerLink(context, view, witness.Node, log, this) { IsToWitness = true };
+            WitnessLink.StartAt(context.State.Applied.Sequence);
         }
 
         // End the calls of the former view, so that strong reads stop waiting for a master that this view has removed.
@@ -171,23 +185,15 @@ internal sealed class ReplicaProgress(
         new(context, reporter, view, link, reason => OnLost(link, reason), _viewEnded.Token);
 
     /// <summary>Wakes the links, so that they send a new batch or a new committed position.</summary>
-    public void Wake()
-    {
-        _link?.Wake();
-        _witness?.Wake();
-    }
+    public void Wake() => Array.ForEach(_required, static link => link.Wake());
 
     /// <summary>
     /// Asks the synchronous replica and the witness whether the epoch is still the newest. Either may know a newer one:
     /// the registry may have added a streaming learner to the in-sync set, or have begun a recovery. If a reply has a
     /// newer view, this node adopts that view. After any other refusal, that node counts as lost.
     /// </summary>
-    public async Task<bool> ConfirmAsync(MasterView view)
-    {
-        Task<bool> byWitness = ConfirmAsync(view, _witness);
-        bool isConfirmed = await ConfirmAsync(view, _link);
-        return await byWitness && isConfirmed;
-    }
+    public async Task<bool> ConfirmAsync(MasterView view) =>
+        !(await Task.WhenAll(_required.Select(link => ConfirmAsync(view, link)))).Contains(false);
 
     /// <summary>Starts or restarts a learner's sync.</summary>
     public Reply<SyncKind> StartSync(SyncStartRequest request)
@@ -201,7 +207,7 @@ internal sealed class ReplicaProgress(
         {
             // The registry may be adding the learner to the in-sync set. In a new sync, the learner could drop data
             // that it has acknowledged.
-            OnLost(_link!, "it started over while it was being added to the in-sync set");
+            OnLost(ReplicaLink!, "it started over while it was being added to the in-sync set");
             return primary.NotPrimary;
         }
 
@@ -281,11 +287,11 @@ internal sealed class ReplicaProgress(
         }
 
         TransitionTo(ReplicaState.Streaming);
-        _link = new PeerLink(context, View, request.From, log, this);
+        ReplicaLink = new PeerLink(context, View, request.From, log, this);
         readSource.StartAgingData();
         _admissionSequence = log.Last.Sequence;
         KeepTombstonesAfter = long.MaxValue;
-        _link.StartAt(request.Applied.Sequence);
+        ReplicaLink.StartAt(request.Applied.Sequence);
         AdmitIfCaughtUp();
         return true;
     }
@@ -296,22 +302,30 @@ internal sealed class ReplicaProgress(
         bool isStreaming =
             !primary.HasEnded
             && request.View.Epoch == View.Epoch
-            && _link?.Peer == request.From
+            && ReplicaLink?.Peer == request.From
             && request.Attempt == _attempt;
         return isStreaming ? true : primary.NotPrimary;
     }
 
     /// <summary>True if the link is still the one in use, and the primary role has not ended.</summary>
-    public bool IsCurrent(PeerLink link) => !primary.HasEnded && (link == _link || link == _witness);
+    public bool IsCurrent(PeerLink link) => !primary.HasEnded && _required.Contains(link);
 
     /// <summary>Records that a link's node has accepted a message.</summary>
     public void OnProgress()
     {
         // The lease needs both nodes, for the same reason as a confirmation.
-        FreshnessTimestamp byReplica = _link?.AcceptedAsOf ?? FreshnessTimestamp.Always;
-        FreshnessTimestamp byWitness = _witness?.AcceptedAsOf ?? FreshnessTimestamp.Always;
-        readLease.Extend(View, byReplica.IsLaterThan(byWitness) ? byWitness : byReplica);
-        Volatile.Write(ref _confirmedSequence, Math.Max(_confirmedSequence, _link?.AcknowledgedSequence ?? Unknown));
+        FreshnessTimestamp acceptedAsOf = FreshnessTimestamp.Always;
+        foreach (PeerLink link in _required)
+        {
+            acceptedAsOf = acceptedAsOf.IsLaterThan(link.AcceptedAsOf) ? link.AcceptedAsOf : acceptedAsOf;
+        }
+
+        readLease.Extend(View, acceptedAsOf);
+        UpdateWitnessTrouble("it has no room");
+        Volatile.Write(
+            ref _confirmedSequence,
+            Math.Max(_confirmedSequence, ReplicaLink?.AcknowledgedSequence ?? Unknown)
+        );
         wakeWrites();
         AdmitIfCaughtUp();
     }
@@ -347,7 +361,9 @@ internal sealed class ReplicaProgress(
 
         if (link.IsToWitness)
         {
-            DropWitness(link.Peer, reason);
+            link.HasFailed = true;
+            link.Wake();
+            UpdateWitnessTrouble(link.IsDiskLow ? "it has no room" : reason);
             return;
         }
 
@@ -368,13 +384,8 @@ internal sealed class ReplicaProgress(
         }
     }
 
-    private async Task<bool> ConfirmAsync(MasterView view, PeerLink? link)
+    private async Task<bool> ConfirmAsync(MasterView view, PeerLink link)
     {
-        if (link is null)
-        {
-            return true;
-        }
-
         var request = new ConfirmRequest(view, link.Peer, link.IsToWitness);
         MasterReply? reply = await link.Confirmations.CallAsync(node => node.Replica.ConfirmEpochAsync(request));
         if (reply is { Granted: false })
@@ -385,12 +396,28 @@ internal sealed class ReplicaProgress(
         return reply is { Granted: true };
     }
 
-    private void DropWitness(MasterId witness, string reason)
+    private void UpdateWitnessTrouble(string reason)
     {
-        if (!_isDroppingWitness)
+        primary.WitnessTrouble = WitnessLink switch
         {
-            _isDroppingWitness = true;
-            context.Supervise(registry.DropWitnessAsync(View, $"the witness {witness.Name} is lost: {reason}"));
+            { IsDiskLow: true } => PrimaryProblems.WitnessFull,
+            { HasFailed: true } => PrimaryProblems.SecondaryLost,
+            _ => PrimaryProblems.None,
+        };
+        if (primary.WitnessTrouble != PrimaryProblems.None && !_isReportingWitness)
+        {
+            context.Supervise(ReportWitnessAsync(View, $"the witness {WitnessLink!.Peer.Name} is lost: {reason}"));
+        }
+    }
+
+    // The registry drops the witness only if writes may be on one disk. That setting can change meanwhile.
+    private async Task ReportWitnessAsync(MasterView view, string reason)
+    {
+        _isReportingWitness = true;
+        await registry.DropWitnessAsync(view, reason, isWanted: () => primary.WitnessTrouble != PrimaryProblems.None);
+        if (View == view)
+        {
+            _isReportingWitness = false;
         }
     }
 
@@ -422,7 +449,7 @@ internal sealed class ReplicaProgress(
         readLease.End();
         if (next is ReplicaState.None or ReplicaState.Syncing)
         {
-            _link = null;
+            ReplicaLink = null;
         }
 
         if (next == ReplicaState.None)
@@ -432,7 +459,7 @@ internal sealed class ReplicaProgress(
     }
 
     private bool IsLearnerOfThisView(MasterView view, MasterId from) =>
-        primary.IsReady
+        primary.ServesLearner
         && !primary.HasStoreFailed
         && view.Epoch == View.Epoch
         && !View.OtherInSync
@@ -480,12 +507,12 @@ internal sealed class ReplicaProgress(
             State == ReplicaState.Streaming
             && !primary.HasEnded
             && !primary.HasStoreFailed
-            && _link!.AcknowledgedSequence >= _admissionSequence
+            && ReplicaLink!.AcknowledgedSequence >= _admissionSequence
         )
         {
             TransitionTo(ReplicaState.Admitting);
-            context.Log.Admitting(_link.Peer, _admissionSequence);
-            context.Supervise(AdmitAsync(View, _link.Peer));
+            context.Log.Admitting(ReplicaLink.Peer, _admissionSequence);
+            context.Supervise(AdmitAsync(View, ReplicaLink.Peer));
         }
     }
 

@@ -30,6 +30,19 @@ internal sealed class LargeCommandSlot(NodeContext context)
     public bool MustWait(WaitingWrite write) =>
         write.IsLarge && !write.Request.IsRepeat && _endedAt is { } endedAt && context.TimeSince(endedAt) < _pause;
 
+    /// <summary>Frees the slot if its command has not begun, and returns that command.</summary>
+    public WaitingWrite? TakeIfWaiting()
+    {
+        if (_beganAt is not null)
+        {
+            return null;
+        }
+
+        WaitingWrite? waiting = Write;
+        Write = null;
+        return waiting;
+    }
+
     /// <summary>Notes that the loop begins <see cref="Write"/>.</summary>
     public void Begin() => _beganAt = context.Timestamp;
 

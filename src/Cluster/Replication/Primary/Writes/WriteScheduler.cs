@@ -231,6 +231,17 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         }
     }
 
+    /// <summary>Refuses the queued writes, and a large command that has not begun.</summary>
+    public void RefuseQueued(WriteOutcome outcome, string? reason)
+    {
+        foreach (WaitingWrite write in _queue.TakeAll())
+        {
+            write.Refuse(outcome, primary.View, reason);
+        }
+
+        Large.TakeIfWaiting()?.Refuse(outcome, primary.View, reason);
+    }
+
     /// <summary>Empties the queue. Returns its writes, and the large command.</summary>
     public IEnumerable<WaitingWrite> TakeAll() =>
         Large.Write is { } large ? [.. _queue.TakeAll(), large] : _queue.TakeAll();

@@ -1,7 +1,8 @@
 using System.Globalization;
 using System.Text;
+using Diststore.Core.Model.Entries;
 
-namespace Diststore.Core.Model.Entries;
+namespace Diststore.Core.Model.History;
 
 /// <summary>
 /// Says since when each prefix has a history. The primary stores it with the first batch that it records by other
@@ -29,6 +30,19 @@ public sealed class HistoryCoverage(byte[]? stored)
             .Min(static item => (long?)item.Value);
 
     /// <summary>Returns the value to store for other prefixes. New ones begin at <paramref name="now"/>.</summary>
-    public byte[] ChangeTo(PrefixSet keys, long now) =>
-        Encoding.UTF8.GetBytes(string.Concat(keys.Prefixes.Select(prefix => $"{SinceOf(prefix) ?? now} {prefix}\0")));
+    public byte[] ChangeTo(PrefixSet keys, long now) => Encode(keys, prefix => SinceOf(prefix) ?? now);
+
+    /// <summary>Returns the value to store if the changes of some keys before a time have no trace.</summary>
+    public byte[] WithGap(IReadOnlyCollection<string> keys, long until) =>
+        Encode(Keys, prefix =>
+            keys.Any(key => key.StartsWith(prefix, StringComparison.Ordinal))
+                ? Math.Max(_since[prefix], until)
+                : _since[prefix]
+        );
+
+    /// <summary>Returns the value to store if the cluster's time has gone back to <paramref name="now"/>.</summary>
+    public byte[] NotAfter(long now) => Encode(Keys, prefix => Math.Min(_since[prefix], now));
+
+    private static byte[] Encode(PrefixSet keys, Func<string, long> since) =>
+        Encoding.UTF8.GetBytes(string.Concat(keys.Prefixes.Select(prefix => $"{since(prefix)} {prefix}\0")));
 }
