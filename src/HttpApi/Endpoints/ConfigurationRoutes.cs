@@ -35,7 +35,7 @@ internal sealed class ConfigurationRoutes(ConfigurationCopy configuration)
                 token.Name,
                 token.Role,
                 token.Id,
-                token.Prefix,
+                token.Rules.FirstOrDefault()?.Prefix,
                 token.Rules
             )),
             current.Revoked,
@@ -110,14 +110,13 @@ internal sealed class ConfigurationRoutes(ConfigurationCopy configuration)
 
     private static AccessToken ToToken(NewToken body)
     {
-        var token = new AccessToken(body.Name, RoleOf(body.Role), body.Sha256.ToLowerInvariant(), body.Prefix);
-        if (body.MoreRules is [_, ..] more)
+        var token = new AccessToken(body.Name, RoleOf(body.Role), body.Sha256.ToLowerInvariant(), Rules: []);
+        NewRule[] more = body.MoreRules ?? [];
+        if (body.Prefix is not null || more is not [])
         {
             ConfigurationException.ThrowIf(body.Prefix is null || more.Contains(null), "Each rule needs a prefix.");
-            token = token.With([
-                .. token.Rules,
-                .. more.Select(static rule => new TokenRule(RoleOf(rule.Role), rule.Prefix)),
-            ]);
+            NewRule[] rules = [new(body.Role, body.Prefix!), .. more];
+            token = token.With(rules.Select(static rule => new TokenRule(RoleOf(rule.Role), rule.Prefix)));
         }
 
         ConfigurationRules.Check(token);

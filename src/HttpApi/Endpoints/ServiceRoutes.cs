@@ -62,7 +62,9 @@ internal sealed class ServiceRoutes(IClusterAdmin nodes, IClusterStats stats, Ti
         }
 
         AccessToken? token = TokenPrincipal.Of(context)?.Token;
-        var access = new AccessResponse(token?.Name, token?.Role ?? TokenRole.Admin, token?.Prefix, token?.Rules ?? []);
+        TokenRule[] rules = token?.Rules ?? [];
+        TokenRole role = token?.Role ?? TokenRole.Admin;
+        var access = new AccessResponse(token?.Name, role, rules.FirstOrDefault()?.Prefix, rules);
         return ResponseWriter.WriteBodyAsync(
             context,
             KnownHeaders.Json,

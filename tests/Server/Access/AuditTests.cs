@@ -32,7 +32,7 @@ public sealed class AuditTests
         await using TestServer server = await StartAsync();
         string hash = Convert.ToHexStringLower(TokenAuthenticator.HashOf("token-three"));
         server.Configuration.Adopt(
-            server.Configuration.Current.Apply(new() { Tokens = [new("a key=b", TokenRole.Admin, hash)] })
+            server.Configuration.Current.Apply(new() { Tokens = [new("a key=b", TokenRole.Admin, hash, Rules: [])] })
         );
         await SendAsync(server, "POST", "/v1/cluster/backup", "token-three");
         Assert.StartsWith("token=a%20key=b address=", Assert.Single(await LinesAsync(server, Served, 1)));

@@ -38,7 +38,7 @@ public sealed class RulesTests
     [Fact]
     public void An_export_brings_tokens_settings_and_revocations_to_a_new_cluster()
     {
-        AccessToken shop = Named("shop") with { Role = TokenRole.Write, Prefix = "a b/ä%" };
+        AccessToken shop = Named("shop").With([new(TokenRole.Write, "a b/ä%")]);
         ClusterConfiguration lost = Founded
             .Apply(Revoke("old"))
             .Apply(Parse("data:maxbytes = 2048 MiB;Redis:EvictableDatabases=3, 1") with { Tokens = [shop] });
@@ -199,7 +199,7 @@ public sealed class RulesTests
         ClusterConfiguration read = ConfigurationRules.FromJson(Encoding.UTF8.GetBytes(json));
 
         Assert.Equal(new ConfigurationVersion(7, 2), read.Version);
-        Assert.Equal([Named("a") with { Role = TokenRole.Write, Prefix = "p/", IsFromFile = true }], read.Tokens);
+        Assert.Equal([Named("a").With([new(TokenRole.Write, "p/")]) with { IsFromFile = true }], read.Tokens);
         Assert.Equal(["0123abcd"], read.Revoked);
         Assert.Equal(2, ClusterSettings.Of(read).MinInSync);
     }

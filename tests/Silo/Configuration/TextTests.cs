@@ -38,7 +38,7 @@ public sealed class TextTests
                     ClusterConfiguration stored = ClusterConfiguration.Empty.Apply(
                         new ConfigurationChange
                         {
-                            Tokens = [rules is [] ? token : token.With(rules)],
+                            Tokens = [rules is [] ? token : token.With(rules).WithoutNeedlessRules()],
                             Settings = new() { ["History:Prefixes"] = history },
                         }
                     );

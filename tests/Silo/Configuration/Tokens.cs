@@ -8,7 +8,7 @@ namespace Diststore.Silo.Tests.Configuration;
 internal static class Tokens
 {
     public static AccessToken Named(string name) =>
-        new(name, TokenRole.Admin, Convert.ToHexStringLower(TokenAuthenticator.HashOf(name)));
+        new(name, TokenRole.Admin, Convert.ToHexStringLower(TokenAuthenticator.HashOf(name)), Rules: []);
 
     public static ConfigurationChange Create(params string[] names) => new() { Tokens = [.. names.Select(Named)] };
 

@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Diststore.Core.Model.Configuration;
 using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Configuration;
@@ -13,16 +14,15 @@ public sealed class ConfigurationTests
         new(
             new ConfigurationVersion(Generation: 3, Number: 7),
             [
-                new("prometheus", TokenRole.Metrics, new string('1', 64)),
-                new("reports", TokenRole.Read, new string('2', 64)),
+                new("prometheus", TokenRole.Metrics, new string('1', 64), Rules: []),
+                new("reports", TokenRole.Read, new string('2', 64), Rules: []),
                 new(
                     "shop",
                     TokenRole.Write,
                     new string('3', 64),
-                    Prefix: "shop/",
-                    MoreRules: [new(TokenRole.Read, "flags/")]
+                    [new(TokenRole.Write, "shop/"), new(TokenRole.Read, "flags/")]
                 ),
-                new("admin", TokenRole.Admin, new string('4', 64), IsFromFile: true),
+                new("admin", TokenRole.Admin, new string('4', 64), Rules: [], IsFromFile: true),
             ],
             Revoked: ["55555555"],
             new Dictionary<string, string>
@@ -60,6 +60,17 @@ public sealed class ConfigurationTests
     }
 
     [Fact]
+    public void The_tokens_are_written_as_they_were_frozen()
+    {
+        using TempDirectory copy = FrozenFiles.Copy("configuration");
+        var file = new ConfigurationFile(copy.Path);
+
+        Assert.Equal(TokensIn(File.ReadAllBytes(file.FilePath)), TokensIn(Sample.ToJson()));
+
+        static string TokensIn(byte[] json) => JsonNode.Parse(json)!["tokens"]!.ToJsonString();
+    }
+
+    [Fact]
     public void The_listed_tokens_are_read_and_written_alike()
     {
         string[] ids = ["33333333", "44444444"];
@@ -83,7 +94,7 @@ public sealed class ConfigurationTests
         // The first release had neither further rules nor histories.
         bool isFirst = release == FrozenFiles.FirstRelease;
         Assert.Equal(Sample.Version, read.Version);
-        Assert.Equal(Sample.Tokens.Select(token => isFirst ? token with { MoreRules = null } : token), read.Tokens);
+        Assert.Equal(Sample.Tokens.Select(token => isFirst ? token with { Rules = [.. token.Rules.Take(1)] } : token), read.Tokens);
         Assert.Equal(Sample.Revoked, read.Revoked);
         Assert.Equal(Enum.GetValues<TokenRole>(), read.Tokens.Select(static token => token.Role));
 

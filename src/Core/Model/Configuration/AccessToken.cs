@@ -18,7 +18,7 @@ public enum TokenRole
     Admin = 3,
 }
 
-/// <summary>A right of an access token for the keys with a prefix.</summary>
+/// <summary>A right of an access token for the keys with a prefix. A rule only allows, and never forbids.</summary>
 /// <param name="Role"><see cref="TokenRole.Read"/> or <see cref="TokenRole.Write"/>.</param>
 /// <param name="Prefix">The prefix. It is not empty.</param>
 [GenerateSerializer, Immutable, Alias("diststore.tokenrule")]
@@ -29,38 +29,44 @@ public sealed record TokenRule(
 
 /// <summary>An access token, without its secret.</summary>
 /// <param name="Name">The owner. Several tokens can have the same owner, for example during a rotation.</param>
-/// <param name="Role">The role. With rules, it is that of the first one, and no other has a higher one.</param>
+/// <param name="Role">The role. With rules, it is the highest of theirs.</param>
 /// <param name="Hash">The token's SHA-256, in lower-case hex digits.</param>
-/// <param name="Prefix">The prefix of the first rule; null for a token without rules, which can use all keys.</param>
+/// <param name="Rules">The rules, those for writing first. A token without rules can use all keys.</param>
 /// <param name="IsFromFile">True if a file has added the token, so that a later file can remove it.</param>
-/// <param name="MoreRules">The further rules, or null.</param>
-[GenerateSerializer, Immutable, Alias("diststore.accesstoken")]
+[GenerateSerializer, Immutable, Alias("diststore.accesstoken"), JsonConverter(typeof(AccessTokenConverter))]
 public sealed record AccessToken(
-    [property: Id(0), JsonPropertyName("name")] string Name,
-    [property: Id(1), JsonPropertyName("role")] TokenRole Role,
-    [property: Id(2), JsonPropertyName("hash")] string Hash,
-    [property: Id(3), JsonPropertyName("prefix")] string? Prefix = null,
-    [property: Id(4), JsonPropertyName("fromFile")] bool IsFromFile = false,
-    [property: Id(5), JsonPropertyName("moreRules")] TokenRule[]? MoreRules = null
+    [property: Id(0)] string Name,
+    [property: Id(1)] TokenRole Role,
+    [property: Id(2)] string Hash,
+    [property: Id(6)] TokenRule[] Rules,
+    [property: Id(4)] bool IsFromFile = false
 )
 {
     /// <summary>The length of an <see cref="Id"/>.</summary>
     public const int IdLength = 8;
 
     /// <summary>The beginning of the hash. No two tokens of a cluster have the same id.</summary>
-    [JsonIgnore]
     public string Id => Hash[..IdLength];
 
-    /// <summary>All rules.</summary>
-    [JsonIgnore]
-    public TokenRule[] Rules => Prefix is null ? [] : [new(Role, Prefix), .. MoreRules ?? []];
-
-    /// <summary>Returns this token with these rules, at least one, in place of its role and its prefix.</summary>
+    /// <summary>Returns this token with these rules, at least one, and with the highest of their roles.</summary>
     public AccessToken With(IEnumerable<TokenRule> rules)
     {
         TokenRule[] all = [.. rules.Distinct().OrderByDescending(static rule => rule.Role)];
-        return this with { Role = all[0].Role, Prefix = all[0].Prefix, MoreRules = all.Length > 1 ? all[1..] : null };
+        return this with { Role = all[0].Role, Rules = all };
     }
+
+    /// <summary>Returns another of the rules that allows all that a rule allows, or null.</summary>
+    public TokenRule? FindWiderRule(TokenRule rule) =>
+        Array.Find(Rules, other =>
+            other != rule && other.Role >= rule.Role && rule.Prefix.StartsWith(other.Prefix, StringComparison.Ordinal)
+        );
+
+    /// <summary>Returns a token with the same rights, but without the rules that have a wider one.</summary>
+    public AccessToken WithoutNeedlessRules() =>
+        this with
+        {
+            Rules = Array.FindAll(Rules, rule => FindWiderRule(rule) is null),
+        };
 
     /// <summary>Compares all members, including the rules.</summary>
     public bool Equals(AccessToken? other) =>

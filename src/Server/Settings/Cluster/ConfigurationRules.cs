@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Core.Model.Configuration;
+using Diststore.Server.Access;
 using Diststore.Server.Formats;
 
 namespace Diststore.Server.Settings.Cluster;
@@ -37,6 +38,11 @@ public static partial class ConfigurationRules
             return former;
         }
 
+        foreach (AccessToken token in next.Tokens.Where(token => HasNewRules(token, former)))
+        {
+            CheckEachRuleHasEffect(token);
+        }
+
         bool losesAdmin = former.Tokens.Any(IsAdmin) && !next.Tokens.Any(IsAdmin);
         bool becomesOpen = former.Tokens.Length > 0 && next.Tokens.Length == 0;
         ConfigurationException.ThrowIf(
@@ -52,7 +58,7 @@ public static partial class ConfigurationRules
     /// <exception cref="ConfigurationException">The hash, or the configuration with it, is invalid.</exception>
     public static ClusterConfiguration Recover(this ClusterConfiguration former, string hash)
     {
-        var token = new AccessToken("admin", TokenRole.Admin, hash);
+        var token = new AccessToken("admin", TokenRole.Admin, hash, Rules: []);
         ClusterConfiguration next = former.Apply(new ConfigurationChange { Tokens = [token] });
         if (next == former)
         {
@@ -151,6 +157,30 @@ public static partial class ConfigurationRules
     private static bool IsHex(string text, int length) => text.Length == length && text.All(char.IsAsciiHexDigitLower);
 
     private static bool IsAdmin(AccessToken token) => token.Role == TokenRole.Admin;
+
+    // A stored token must keep working whatever its rules are, and so must the file that has added it.
+    private static bool HasNewRules(AccessToken token, ClusterConfiguration former) =>
+        !former.Tokens.Any(other => other.Hash == token.Hash && other.Rules.ToHashSet().SetEquals(token.Rules));
+
+    // In Consul, the longest prefix decides. So its users would take a needless rule for a restriction.
+    private static void CheckEachRuleHasEffect(AccessToken token)
+    {
+        foreach (TokenRule rule in token.Rules)
+        {
+            string refusal = $"In the token {token.Name}, the rule {Quote(rule)} has no effect, because";
+            if (token.FindWiderRule(rule) is { } wider)
+            {
+                throw new ConfigurationException(
+                    $"{refusal} {Quote(wider)} allows that already, and no rule takes a right away. "
+                        + "Remove the rule, or replace the wider one with narrower prefixes."
+                );
+            }
+
+            ConfigurationException.ThrowIf(rule.Prefix.Contains('\0'), $"{refusal} no key has the character NUL.");
+        }
+
+        static string Quote(TokenRule rule) => $"'{RoleNames.Of(rule.Role)} {AuditLog.Encode(rule.Prefix)}'";
+    }
 
     private static bool IsRemovedBy(ConfigurationChange change, AccessToken token)
     {

@@ -88,7 +88,8 @@ public static class ConfigurationText
             text.Append($"{name}={value}\n");
         }
 
-        foreach (AccessToken token in configuration.Tokens)
+        // A new cluster would refuse a needless rule, for example when it is restored from a backup.
+        foreach (AccessToken token in configuration.Tokens.Select(static token => token.WithoutNeedlessRules()))
         {
             string[] rules =
             [
@@ -121,6 +122,7 @@ public static class ConfigurationText
             Uri.UnescapeDataString(fields[0]),
             role,
             fields[2].ToLowerInvariant(),
+            Rules: [],
             IsFromFile: true
         );
         if (fields.Length > 3)

@@ -55,7 +55,8 @@ internal static partial class LocalConfiguration
         AccessToken[] unused =
         [
             .. local
-                .Tokens.Except(current.Tokens.Select(static token => token with { IsFromFile = true }))
+                .Tokens.Select(AsExported)
+                .Except(current.Tokens.Select(AsExported))
                 .ExceptBy(current.Revoked, static token => token.Id),
         ];
         if (unused.Length > 0)
@@ -94,10 +95,12 @@ internal static partial class LocalConfiguration
         };
     }
 
+    private static AccessToken AsExported(AccessToken token) => token.WithoutNeedlessRules() with { IsFromFile = true };
+
     private static AccessToken ToAdminToken(string secret)
     {
         string hash = Convert.ToHexStringLower(TokenAuthenticator.HashOf(secret));
-        return new AccessToken(TokenPrincipal.NameOfSettingTokens, TokenRole.Admin, hash, IsFromFile: true);
+        return new AccessToken(TokenPrincipal.NameOfSettingTokens, TokenRole.Admin, hash, Rules: [], IsFromFile: true);
     }
 
     private static ConfigurationChange ReadFile(string path, List<string> warnings)
