@@ -25,12 +25,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
     private static RespWriter? _threadReply; // reused, so that a command allocates only its reply
 
     private readonly ScanCursors _cursors = new();
+    private readonly ScriptCommands _scripts = new();
     private readonly Lock _lock = new();
     private readonly RetryLog _failureLogFilter = new(); // guarded by _lock
-
-    // The first script creates the interpreter.
-    private ScriptCommands Scripts =>
-        field ??= new ScriptCommands((script, flags) => new ScriptCalls(this, script, flags).Execute);
 
     /// <inheritdoc/>
     public bool IsValid(Command command) =>
@@ -235,8 +232,14 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
     private void ExecuteSpec(ClientCommand command, KeySpace keys, RespWriter reply)
     {
         DataCommandSpec spec = RequireSpec(command);
-        Action<CommandContext> evaluate = spec.Evaluate ?? Scripts.Execute;
-        evaluate(new CommandContext(spec, command, keys, reply, pageBytes, _cursors));
+        var context = new CommandContext(spec, command, keys, reply, pageBytes, _cursors);
+        if (spec.Evaluate is null)
+        {
+            ExecuteScript(context);
+            return;
+        }
+
+        spec.Evaluate(context);
         if (!spec.MayWrite && spec.Name != "watch")
         {
             foreach (string key in command.Keys)
@@ -248,6 +251,10 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
             }
         }
     }
+
+    // A method of its own, because each command would otherwise allocate the closure.
+    private void ExecuteScript(CommandContext context) =>
+        _scripts.Execute(context, flags => new ScriptCalls(this, context, flags).Execute);
 
     // The keys of EXEC itself are the watched ones. As in Redis, an unknown command discards the transaction, but
     // a failed command does not stop the others.

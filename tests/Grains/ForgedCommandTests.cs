@@ -84,7 +84,7 @@ public sealed class ForgedCommandTests
         [
             Set,
             Script,
-            Parse("EVAL_RO return(1) 0"),
+            Parse("SCRIPT LOAD return(1)"),
             Exec,
             new DeletePage(new(["a"], SparedKeys.None), Limit: 1),
             new AckPop("0/a"),

@@ -450,7 +450,7 @@ public sealed class ScriptFunctionTests
 
     private LuaSandbox Sandbox()
     {
-        return FieldOf<LuaSandbox>(FieldOf<ScriptCommands>(_evaluator));
+        return FieldOf<IEnumerable<LuaSandbox>>(FieldOf<ScriptCommands>(_evaluator)).Single();
 
         static T FieldOf<T>(object owner) =>
             owner

@@ -41,7 +41,7 @@ internal enum CommandFlags
     Scans = 128,
 
     /// <summary>It needs the interpreter or the stored scripts.</summary>
-    Script = 256 | Scans | Write | Slow,
+    Script = 256 | Scans | Slow,
 
     /// <summary>It publishes a message.</summary>
     Publish = 512 | Write,

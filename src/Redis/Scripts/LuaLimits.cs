@@ -38,6 +38,7 @@ internal sealed class LuaLimits
     private CommandClock? _clock;
     private TimeSpan _beganAt; // on _clock, as if the earlier scripts of a transaction were part of this one
     private CommandLimits _limits = CommandLimits.Normal;
+    private TimeSpan? _tooCostlyAfter; // on _clock; a query then begins again on a slower thread
 
     private long _bytesBefore;
     private int _instructionsBetweenChecks;
@@ -82,6 +83,7 @@ internal sealed class LuaLimits
         _current = this;
         _clock = keys.Clock;
         _limits = keys.Limits;
+        _tooCostlyAfter = keys.QueryTimeLimit < _limits.Time ? keys.QueryTimeLimit : null;
 
         _beganAt = _clock.Read() - _clock.ScriptTime;
         _bytesBefore = Bytes;
@@ -277,7 +279,12 @@ internal sealed class LuaLimits
 
     private void CheckTime()
     {
-        if (_clock!.Read() - _beganAt > _limits.LuaTime)
+        TimeSpan now = _clock!.Read();
+        if (now > _tooCostlyAfter)
+        {
+            Stop(new TooCostlyException());
+        }
+        else if (now - _beganAt > _limits.LuaTime)
         {
             StopAtLimit($"it runs for more than {_limits.LuaTime.TotalMilliseconds} ms", LimitKind.Time);
         }

@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 
@@ -11,53 +13,83 @@ internal delegate void RedisCall(byte[][] arguments, RespWriter reply);
 /// <param name="IgnoresQuota">True if even the first write is allowed in a full store.</param>
 internal readonly record struct ScriptFlags(bool IsReadOnly, bool IgnoresQuota);
 
-/// <summary>EVAL, its relatives, and SCRIPT. As in Redis, the changes of a script stay if it fails.</summary>
-/// <param name="beginCalls">Returns <c>redis.call</c> for one execution of a script.</param>
-internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall> beginCalls)
+/// <summary>
+/// EVAL, its relatives, and SCRIPT. As in Redis, the changes of a script stay if it fails. EVAL_RO and EVALSHA_RO are
+/// queries. Otherwise a token that may only read could hold up all writes with an endless script. Thread-safe.
+/// </summary>
+internal sealed class ScriptCommands
 {
     public static readonly DataCommandSpec[] Specs =
     [
-        EvalSpec("eval"),
-        EvalSpec("eval_ro"),
-        EvalSpec("evalsha"),
-        EvalSpec("evalsha_ro"),
-        ScriptSpec("load", 3),
-        ScriptSpec("exists", -3),
-        ScriptSpec("flush", -2),
-        ScriptSpec("kill", 2),
+        EvalSpec("eval", CommandFlags.Write),
+        EvalSpec("eval_ro", CommandFlags.ReadAtPrimary),
+        EvalSpec("evalsha", CommandFlags.Write),
+        EvalSpec("evalsha_ro", CommandFlags.ReadAtPrimary),
+        ScriptSpec("load", 3, CommandFlags.Write),
+        ScriptSpec("exists", -3, CommandFlags.ReadAtPrimary),
+        ScriptSpec("flush", -2, CommandFlags.Write),
+        ScriptSpec("kill", 2, CommandFlags.Write),
     ];
 
-    private readonly LuaSandbox _lua = new();
+    // At most one for each thread that evaluates commands.
+    private readonly ConcurrentStack<LuaSandbox> _idleSandboxes = new();
+    private readonly ScriptCache _ofQueries = new();
 
-    /// <summary>Evaluates the command of one of the <see cref="Specs"/>. Not thread-safe.</summary>
-    public void Execute(CommandContext context)
+    /// <summary>Evaluates the command of one of the <see cref="Specs"/>.</summary>
+    /// <param name="context">The command.</param>
+    /// <param name="beginCalls">Returns <c>redis.call</c> for its script.</param>
+    public void Execute(CommandContext context, Func<ScriptFlags, RedisCall> beginCalls)
     {
-        string name = context.Spec.Name;
-        if (name.Contains('|'))
+        // A limit of work means that the thread has other duties, or a small stack. The interpreter counts no work.
+        if (context.Keys.MaxWork != long.MaxValue)
         {
-            Script(context);
-            return;
+            throw new TooCostlyException();
         }
 
-        CheckKeyCount(context);
-        string digest = name is "eval" or "eval_ro" ? CompileSource(context, context[1]) : CompileStored(context);
-        ScriptFlags flags = _lua.FlagsOf(digest);
-        bool isReadOnly = flags.IsReadOnly || name is "eval_ro" or "evalsha_ro";
-        _lua.Run(context, digest, beginCalls(context, flags with { IsReadOnly = isReadOnly }));
+        LuaSandbox lua = _idleSandboxes.TryPop(out LuaSandbox? idle) ? idle : new LuaSandbox();
+        try
+        {
+            if (context.Spec.Name.Contains('|'))
+            {
+                Script(lua, context);
+            }
+            else
+            {
+                Eval(lua, context, beginCalls);
+            }
+        }
+        finally
+        {
+            _idleSandboxes.Push(lua);
+        }
     }
 
-    private static DataCommandSpec EvalSpec(string name) =>
-        new(name, -3, CommandFlags.Script | CommandFlags.ReadsValues, Evaluate: null, KeySpec.NumKeysAt(2));
+    private static DataCommandSpec EvalSpec(string name, CommandFlags flags) =>
+        new(name, -3, flags | CommandFlags.Script | CommandFlags.ReadsValues, Evaluate: null, KeySpec.NumKeysAt(2));
 
-    private static DataCommandSpec ScriptSpec(string name, int arity) =>
-        new($"script|{name}", arity, CommandFlags.Script, KeySpec: KeySpec.None);
+    private static DataCommandSpec ScriptSpec(string name, int arity, CommandFlags flags) =>
+        new($"script|{name}", arity, flags | CommandFlags.Script, KeySpec: KeySpec.None);
 
-    private string CompileSource(CommandContext context, byte[] source, bool isKeptForGood = false)
+    private void Eval(LuaSandbox lua, CommandContext context, Func<ScriptFlags, RedisCall> beginCalls)
+    {
+        CheckKeyCount(context);
+        bool hasSource = context.Spec.Name is "eval" or "eval_ro";
+        string digest = hasSource ? CompileSource(lua, context, context[1]) : CompileKnown(lua, context);
+        ScriptFlags flags = lua.FlagsOf(digest);
+        bool isReadOnly = flags.IsReadOnly || !context.Spec.MayWrite;
+        lua.Run(context, digest, beginCalls(flags with { IsReadOnly = isReadOnly }));
+    }
+
+    private string CompileSource(LuaSandbox lua, CommandContext context, byte[] source, bool isKeptForGood = false)
     {
         string digest = ScriptStore.DigestOf(source);
-        _lua.Compile(context, digest, source);
+        lua.Compile(context, digest, source);
         var scripts = new ScriptStore(context.Keys);
-        if (isKeptForGood)
+        if (!context.Spec.MayWrite)
+        {
+            _ofQueries.Add(digest, source);
+        }
+        else if (isKeptForGood)
         {
             scripts.Load(digest, source);
         }
@@ -69,14 +101,15 @@ internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall
         return digest;
     }
 
-    private string CompileStored(CommandContext context)
+    private string CompileKnown(LuaSandbox lua, CommandContext context)
     {
         string digest = DigestAt(context, 1);
         var scripts = new ScriptStore(context.Keys);
-        CommandContext.Require(scripts.TryUse(digest), Errors.NoScript);
-        if (!_lua.HasCompiled(digest))
+        bool isStored = context.Spec.MayWrite ? scripts.TryUse(digest) : scripts.Contains(digest);
+        if (!isStored || !lua.HasCompiled(digest))
         {
-            _lua.Compile(context, digest, scripts.SourceOf(digest) ?? throw new CommandException(Errors.NoScript));
+            byte[]? source = isStored ? scripts.SourceOf(digest) : _ofQueries.Use(digest);
+            lua.Compile(context, digest, source ?? throw new CommandException(Errors.NoScript));
         }
 
         return digest;
@@ -92,7 +125,7 @@ internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall
     private static string DigestAt(CommandContext context, int index) =>
         Errors.ToShortText(context[index]).ToLowerInvariant();
 
-    private void Script(CommandContext context)
+    private void Script(LuaSandbox lua, CommandContext context)
     {
         var scripts = new ScriptStore(context.Keys);
         bool hasPrefix = !context.Command.Scope!.Rights.Writable.IsAll;
@@ -100,13 +133,15 @@ internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall
         {
             case "LOAD":
                 // Otherwise an access token with a prefix could fill the room that all clients share.
-                context.Reply.Bulk(CompileSource(context, context[2], isKeptForGood: !hasPrefix));
+                context.Reply.Bulk(CompileSource(lua, context, context[2], isKeptForGood: !hasPrefix));
                 break;
             case "EXISTS":
                 context.Reply.Array(context.Count - 2);
                 for (int i = 2; i < context.Count; i++)
                 {
-                    context.Reply.Integer(scripts.Contains(DigestAt(context, i)));
+                    string digest = DigestAt(context, i);
+                    context.Keys.CountWork(KeySpace.LookupWork);
+                    context.Reply.Integer(scripts.Contains(digest) || _ofQueries.Use(digest) is not null);
                 }
 
                 break;
@@ -119,6 +154,7 @@ internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall
                     "NOPERM all clients share the scripts, and this access token is only for keys with a prefix"
                 );
                 scripts.Flush();
+                _ofQueries.Clear();
                 context.Reply.Ok();
                 break;
             default:

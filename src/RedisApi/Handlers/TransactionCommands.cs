@@ -51,14 +51,14 @@ internal static class TransactionCommands
     }
 
     /// <summary>
-    /// Returns EXEC for the engine. It is a script if any queued command is, and otherwise a write if any is.
+    /// Returns EXEC for the engine. It is a script if any queued command is, and likewise a write.
     /// </summary>
     public static ClientCommand ToCommand(Session session, Command[] commands)
     {
         CommandFlags flags = CommandFlags.ReadAtPrimary | CommandFlags.Slow;
         foreach (ClientCommand command in commands.OfType<ClientCommand>())
         {
-            flags |= command.Flags & CommandFlags.Script;
+            flags |= command.Flags & (CommandFlags.Script | CommandFlags.Write);
         }
 
         return new ClientCommand(

@@ -94,7 +94,10 @@ public sealed class ConfigurationTests
         // The first release had neither further rules nor histories.
         bool isFirst = release == FrozenFiles.FirstRelease;
         Assert.Equal(Sample.Version, read.Version);
-        Assert.Equal(Sample.Tokens.Select(token => isFirst ? token with { Rules = [.. token.Rules.Take(1)] } : token), read.Tokens);
+        Assert.Equal(
+            Sample.Tokens.Select(token => isFirst ? token with { Rules = [.. token.Rules.Take(1)] } : token),
+            read.Tokens
+        );
         Assert.Equal(Sample.Revoked, read.Revoked);
         Assert.Equal(Enum.GetValues<TokenRole>(), read.Tokens.Select(static token => token.Role));
 

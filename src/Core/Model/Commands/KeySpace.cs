@@ -161,7 +161,7 @@ public sealed class KeySpace
     /// The time limit for each command of a query; null in a batch. If it is below that of <see cref="Limits"/>, a
     /// command that exceeds it gets a <see cref="TooCostlyException"/>, and runs again with more time.
     /// </summary>
-    internal TimeSpan? QueryTimeLimit { get; init; }
+    public TimeSpan? QueryTimeLimit { get; internal init; }
 
     /// <summary>The position of the batch's first entry. No other batch has it, so it makes ids unique.</summary>
     internal LogPosition FirstPosition { get; init; }

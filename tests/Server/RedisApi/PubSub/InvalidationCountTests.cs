@@ -16,6 +16,7 @@ public sealed class InvalidationCountTests : IAsyncLifetime
     private const string OfK = ">[invalidate [k]]";
     private const string Read = "EVAL return(redis.call('get',KEYS[1])) 1 k";
     private const string UndeclaredRead = "EVAL return(redis.call('get','k')) 0";
+    private const string UndeclaredQuery = "EVAL_RO return(redis.call('get','k')) 0";
     private const string Renew = "EVAL redis.call('get','k');redis.call('expire','k',99);redis.call('get','k') 1 k";
 
     // The tracker's clock stands still. Otherwise it would tell the clients to drop all keys if the machine stalls.
@@ -41,6 +42,7 @@ public sealed class InvalidationCountTests : IAsyncLifetime
             ("", "SET k 2 NX", 0),
             ("", Read, 0),
             ("", UndeclaredRead, 0),
+            ("", UndeclaredQuery, 0),
             ("", "BLPOP k 1", 0),
             ("", "MULTI|GET k|SET other 1|EXEC", 0),
             ("", "SET k 2", 1),
@@ -234,6 +236,7 @@ public sealed class InvalidationCountTests : IAsyncLifetime
 
     [Theory]
     [InlineData(UndeclaredRead, 1)]
+    [InlineData(UndeclaredQuery, 1)]
     [InlineData($"MULTI|{UndeclaredRead}|EXEC", 1)]
     [InlineData("EVAL redis.call('set','k',3) 0", 0)]
     public async Task A_key_that_a_script_reads_without_declaring_it_is_tracked(string commands, int count)

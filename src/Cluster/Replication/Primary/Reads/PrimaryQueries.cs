@@ -121,7 +121,7 @@ internal sealed class PrimaryQueries(
         Subscriptions[]? subscriptions
     )
     {
-        if (IsSlow(request))
+        if (IsSlow(request) || request.HasScript)
         {
             return null;
         }
