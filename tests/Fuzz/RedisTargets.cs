@@ -51,6 +51,7 @@ internal static class RedisTargets
     /// </summary>
     public static bool ParseScriptSource(byte[] input)
     {
+        input = LuaLiterals.Rewrite(input);
         string source = Encoding.Latin1.GetString(input);
         string declared = DeclareArg(source);
         Assert.Equal(WithoutDeclarations(source), WithoutDeclarations(declared));

@@ -50,6 +50,8 @@ public sealed class ScriptFunctionTests
         "unpack(many(zeros))",
         "unpack(many(number))",
         "('%d'):rep(3e4), unpack(many(number))",
+        "('%q%99.99f'):rep(1e4), unpack(many(zeros))",
+        "number, 16",
         "many(zeros), math.max",
         "many(zeros)",
         "zeros, zeros .. 'x', number",
@@ -81,8 +83,8 @@ public sealed class ScriptFunctionTests
     )]
     [InlineData("struct.unpack('>bBc0sd', struct.pack('>bBc0sd', 255, 3, 'abc', 'x', 7))", "-1 abc x 7 16")]
     [InlineData("cmsgpack.unpack(cmsgpack.pack(-33, 2^32, 0.1, false, nil, 'a'))", "-33 4294967296 0.1 false nil a")]
-    [InlineData(@"cmsgpack.unpack('\x81\xa1t\xcb\x42\x78\xbc\xfe\x56\x80\0\0').t .. ''", "1700000000000")]
-    [InlineData(@"cmsgpack.pack({b = {}, a = 200}) == '\x82\xa1a\xcc\xc8\xa1b\x90'", "true")]
+    [InlineData(@"cmsgpack.unpack('\129\161t\203\066\120\188\254\086\128\0\0').t .. ''", "1700000000000")]
+    [InlineData(@"cmsgpack.pack({b = {}, a = 200}) == '\130\161a\204\200\161b\144'", "true")]
     [InlineData(
         """cjson.encode(cjson.decode('{"b":{},"a":[null,1.0,0.5,1234567890123456,"\\u0041/\\n"]}'))""",
         """{"a":[null,1,0.5,1234567890123456,"A\/\n"],"b":{}}"""
@@ -257,13 +259,13 @@ public sealed class ScriptFunctionTests
     [InlineData("cjson.encode_number_precision(-1) cjson.encode(0.5)", "invalid conversion")]
     [InlineData("cjson.encode_max_depth(1e9) local t = {} t[1] = t cjson.encode(t)", "excessive nesting (1001)")]
     [InlineData("cmsgpack.pack()", "needs input")]
-    [InlineData(@"cmsgpack.unpack('\xc1')", "Bad data format")]
-    [InlineData(@"cmsgpack.unpack('\xa5ab')", "Missing bytes")]
-    [InlineData(@"cmsgpack.unpack('\xdd\xff\xff\xff\xff')", "Missing bytes")]
-    [InlineData(@"cmsgpack.unpack('\xdb\xff\xff\xff\xff')", "Missing bytes")]
-    [InlineData(@"cmsgpack.unpack('\x81\xc0\x01')", "table index is nil")]
-    [InlineData(@"cmsgpack.unpack(('\x91'):rep(1e5))", "stack overflow")]
-    [InlineData(@"cmsgpack.unpack(('\x01'):rep(2e6))", "stack overflow")]
+    [InlineData(@"cmsgpack.unpack('\193')", "Bad data format")]
+    [InlineData(@"cmsgpack.unpack('\165ab')", "Missing bytes")]
+    [InlineData(@"cmsgpack.unpack('\221\255\255\255\255')", "Missing bytes")]
+    [InlineData(@"cmsgpack.unpack('\219\255\255\255\255')", "Missing bytes")]
+    [InlineData(@"cmsgpack.unpack('\129\192\001')", "table index is nil")]
+    [InlineData(@"cmsgpack.unpack(('\145'):rep(1e5))", "stack overflow")]
+    [InlineData(@"cmsgpack.unpack(('\001'):rep(2e6))", "stack overflow")]
     [InlineData("cmsgpack.unpack_one('a', 2)", "Invalid request")]
     public void A_script_can_catch_the_error_of_a_codec(string code, string error) =>
         Assert.Matches($@"^\$\d+\r\n.*{Regex.Escape(error)}", Run($"return select(2, pcall(function() {code} end))"));
@@ -272,8 +274,8 @@ public sealed class ScriptFunctionTests
     [InlineData("cjson.encode({s, s, s, s, s})", "a string has more than 17 MiB")]
     [InlineData("local t = {[s] = 1} t.a = t cjson.encode(t)", "a string has more than 17 MiB")]
     [InlineData("cmsgpack.pack(s, s, s, s, s)", "a string has more than 17 MiB")]
-    [InlineData(@"cmsgpack.unpack('\xdd\0\x50\0\0' .. s .. s)", "more than 64 MiB of memory")]
-    [InlineData(@"cmsgpack.unpack('\xde\xff\xff' .. s)", "a table has more than 16384 keys")]
+    [InlineData(@"cmsgpack.unpack('\221\0\080\0\0' .. s .. s)", "more than 64 MiB of memory")]
+    [InlineData(@"cmsgpack.unpack('\222\255\255' .. s)", "a table has more than 16384 keys")]
     public void A_codec_has_the_limits_of_its_script(string code, string error) =>
         Assert.Contains(
             error,
@@ -413,8 +415,13 @@ public sealed class ScriptFunctionTests
     {
         using var lua = new Lua();
 
-        // The functions of .NET that scripts get directly.
-        foreach (string name in "find_pattern match_pattern match_each".Split())
+        // The functions of .NET that the files put into the libraries.
+        string[] exported =
+        [
+            .. "find_pattern match_pattern match_each format_string".Split(),
+            .. "hyperbolic_sine hyperbolic_cosine hyperbolic_tangent".Split(),
+        ];
+        foreach (string name in exported)
         {
             Assert.False(lua.DoString($"function {name}() end"));
         }

@@ -1,8 +1,3 @@
-using System.Text;
-using Diststore.Core.Model.Commands;
-using Diststore.Tests.Common;
-using Diststore.Tests.Common.Redis;
-
 namespace Diststore.Redis.Tests;
 
 /// <summary>The operators and loops of a script compute as those of Redis' Lua 5.1.</summary>
@@ -18,7 +13,7 @@ public sealed class ScriptOperatorTests
     private static readonly string[] Arithmetic = ["+", "-", "*", "*", "/", "/", "%"];
     private static readonly string[] Comparisons = ["<", "<=", "==", "~=", ">", ">="];
 
-    private readonly CommandEngine _engine = new();
+    private readonly ScriptRunner _scripts = new();
 
     [Theory]
     [InlineData("return 'slot:' .. tonumber('300') / 60", "slot:5")]
@@ -99,25 +94,12 @@ public sealed class ScriptOperatorTests
         );
 
     [SkippableFact]
-    public async Task Random_expressions_have_the_values_of_Redis()
+    public Task Random_expressions_have_the_values_of_Redis()
     {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
-        using RealRedis redis = await RealRedis.StartAsync();
-        using Wire theirs = await Wire.ConnectAsync(redis.Port);
         var random = new Random(1);
-        string[] scripts = [.. Enumerable.Range(0, 1000).Select(_ => DrawScript(random))];
-
-        string[] replies = await theirs.SendAsync(scripts.Select(static script => $"EVAL {Wire.Quote(script)} 0"));
-
-        string[] differences =
-        [
-            .. scripts
-                .Zip(replies, (script, expected) => (script, expected, actual: Run(script)))
-                .Where(static one => one.expected != one.actual)
-                .Select(static one => $"{one.script}\n  Redis: {one.expected}\n  here:  {one.actual}"),
-        ];
-        Assert.DoesNotContain(replies, static reply => reply.StartsWith("-ERR", StringComparison.Ordinal));
-        Assert.True(differences is [], $"{differences.Length} differ:\n{string.Join('\n', differences.Take(8))}");
+        return _scripts.AssertSameAsRedisAsync([
+            .. Enumerable.Range(0, 1000).Select(_ => new[] { DrawScript(random) }),
+        ]);
     }
 
     // Three differences are avoided. ".." writes whole numbers of 15 to 19 digits in full, so these are printed by
@@ -154,16 +136,5 @@ public sealed class ScriptOperatorTests
 
     private static string PickFrom(Random random, string[] choices) => choices[random.Next(choices.Length)];
 
-    // Returns the text of a bulk string or an error. The clock stands still.
-    private string Run(string script)
-    {
-        var time = new TestTime();
-        var keys = new KeySpace([], default, time, new Random(0))
-        {
-            Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
-        };
-        byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), "0"u8.ToArray()];
-        byte[] reply = _engine.Execute(TestCommands.ScriptCommand(arguments, []), keys).Reply!;
-        return Encoding.UTF8.GetString(reply).Split("\r\n")[^2];
-    }
+    private string Run(string script) => _scripts.Run(script);
 }

@@ -1,8 +1,3 @@
-using System.Text;
-using Diststore.Core.Model.Commands;
-using Diststore.Tests.Common;
-using Diststore.Tests.Common.Redis;
-
 namespace Diststore.Redis.Tests;
 
 /// <summary>The patterns of a script find the same as those of Redis' Lua 5.1, and fail in the same cases.</summary>
@@ -41,34 +36,15 @@ public sealed class ScriptPatternTests
         .. "%1 %b() %f[%a] [ ] [ab] [^a] [a-c1] [%d-] []a]".Split(),
     ];
 
-    private readonly CommandEngine _engine = new();
+    private readonly ScriptRunner _scripts = new();
 
     [SkippableFact]
-    public async Task Random_patterns_have_the_results_of_Redis()
+    public Task Random_patterns_have_the_results_of_Redis()
     {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
-        using RealRedis redis = await RealRedis.StartAsync();
-        using Wire theirs = await Wire.ConnectAsync(redis.Port);
         var random = new Random(1);
-        string[][] inputs = [.. Enumerable.Range(0, 2000).Select(_ => Draw(random))];
-
-        string[] replies = await theirs.SendAsync(
-            inputs.Select(static input =>
-                $"EVAL {Wire.Quote(Show.ReplaceLineEndings(" "))} 0 {string.Join(' ', input.Select(Wire.Quote))}"
-            )
-        );
-
-        string[] differences =
-        [
-            .. inputs
-                .Zip(replies, (input, expected) => (input, expected, actual: Run(Show, input)))
-                .Where(static one => one.expected != one.actual)
-                .Select(static one =>
-                    $"{string.Join("  ", one.input)}\n  Redis: {one.expected}\n  here:  {one.actual}"
-                ),
-        ];
-        Assert.DoesNotContain(replies, static reply => reply.StartsWith("-ERR", StringComparison.Ordinal));
-        Assert.True(differences is [], $"{differences.Length} differ:\n{string.Join('\n', differences.Take(8))}");
+        return _scripts.AssertSameAsRedisAsync([
+            .. Enumerable.Range(0, 2000).Select(_ => (string[])[Show, .. Draw(random)]),
+        ]);
     }
 
     [Theory]
@@ -89,15 +65,5 @@ public sealed class ScriptPatternTests
             $"{random.Next(-3, 6)}",
         ];
 
-    private string Run(string script, params string[] input)
-    {
-        byte[][] arguments = [.. ((string[])["EVAL", script, "0", .. input]).Select(Encoding.UTF8.GetBytes)];
-        var time = new TestTime();
-        var keys = new KeySpace([], default, time, new Random(1))
-        {
-            Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
-        };
-        byte[] reply = _engine.Execute(TestCommands.ScriptCommand(arguments, []), keys).Reply!;
-        return Encoding.UTF8.GetString(reply).Split("\r\n")[^2];
-    }
+    private string Run(string script) => _scripts.Run(script);
 }

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.ExceptionServices;
 using System.Runtime.InteropServices;
@@ -191,6 +192,15 @@ internal sealed class LuaLimits
     {
         StopIfOverMemory(bytes);
         ThrowIfStopped();
+    }
+
+    /// <summary>Appends to the bytes of a string that .NET builds for a script, or throws at a limit.</summary>
+    public void Append(ArrayBufferWriter<byte> output, ReadOnlySpan<byte> bytes)
+    {
+        long length = (long)output.WrittenCount + bytes.Length;
+        CheckStringBytes(length);
+        CheckMemory(length);
+        output.Write(bytes);
     }
 
     // See lua_Alloc in the Lua reference manual.

@@ -47,7 +47,8 @@ internal sealed class LuaSandbox
         _lua.OpenLibs();
         Export("execute", Execute);
         Export("sha1hex", Digest);
-        Export("translate", () => _lua.PushBytes(OperatorMarks.Insert(ImplicitArg.Declare(_lua.BytesAt(1)))));
+        Export("translate", Translate);
+        Export("format_string", new FormatFunction(_lua, _limits).Format);
         Export("encode_json", () => new JsonEncoder(_lua, _limits).Encode());
         Export("decode_json", new JsonDecoder(_lua, _limits).Decode);
         Export("pack_msgpack", () => new MessagePackCodec(_lua, _limits).Pack());
@@ -58,6 +59,10 @@ internal sealed class LuaSandbox
         Export("match_pattern", patterns.Match);
         Export("match_each", patterns.MatchEach);
         Export("replace_pattern", patterns.Replace);
+        Export("hyperbolic_sine", () => _lua.PushNumber(Math.Sinh(_lua.ToNumber(1))));
+        Export("hyperbolic_cosine", () => _lua.PushNumber(Math.Cosh(_lua.ToNumber(1))));
+        Export("hyperbolic_tangent", () => _lua.PushNumber(Math.Tanh(_lua.ToNumber(1))));
+        Export("scale_by_two", () => _lua.PushNumber(Math.ScaleB(_lua.ToNumber(1), (int)_lua.ToInteger(2))));
         Export("take_problem", () => _lua.PushString(_limits.TakeProblem()));
         _lua.PushLightUserData(0);
         _lua.SetGlobal("json_null");
@@ -206,6 +211,9 @@ internal sealed class LuaSandbox
         _values.PushReply(ref reply);
         _lua.PushBoolean(isError);
     }
+
+    private void Translate() =>
+        _lua.PushBytes(OperatorMarks.Insert(ImplicitArg.Declare(LuaLiterals.Rewrite(_lua.BytesAt(1)))));
 
     private void Digest() => _lua.PushString(ScriptStore.DigestOf(_lua.ToBuffer(1, callMetamethod: false)));
 

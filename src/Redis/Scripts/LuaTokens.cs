@@ -3,8 +3,8 @@ using System.Buffers;
 namespace Diststore.Redis.Scripts;
 
 /// <summary>
-/// Splits Lua's source into tokens (Lua 5.4 Reference Manual, section 3.1). A word, a string, a comment and up to three
-/// dots are one token each, and so is a number up to the sign of its exponent. Any other byte is a token of its own. An
+/// Splits Lua's source into tokens (Lua 5.1 Reference Manual, section 2.1). A word, a string, a comment and up to three
+/// dots are one token each, and so is a numeral from its first digit on. Any other byte is a token of its own. An
 /// unfinished token ends with the source.
 /// </summary>
 internal ref struct LuaTokens(ReadOnlySpan<byte> source)
@@ -13,7 +13,7 @@ internal ref struct LuaTokens(ReadOnlySpan<byte> source)
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_"u8
     );
 
-    private static readonly SearchValues<byte> NumberBytes = SearchValues.Create("0123456789abcdefABCDEFxXpP."u8);
+    private static readonly SearchValues<byte> DigitsAndDot = SearchValues.Create("0123456789."u8);
 
     private readonly ReadOnlySpan<byte> _source = source;
 
@@ -45,9 +45,17 @@ internal ref struct LuaTokens(ReadOnlySpan<byte> source)
             [(byte)'"' or (byte)'\'', ..] => LengthOfQuoted(text),
             [(byte)'.', (byte)'.', (byte)'.', ..] => 3,
             [(byte)'.', (byte)'.', ..] => 2,
-            [>= (byte)'0' and <= (byte)'9', ..] => IndexOrLength(text, text.IndexOfAnyExcept(NumberBytes)),
+            [>= (byte)'0' and <= (byte)'9', ..] => LengthOfNumeral(text),
             _ => Math.Max(1, IndexOrLength(text, text.IndexOfAnyExcept(WordBytes))),
         };
+
+    // Digits and dots, the start of an exponent, and the rest of a word.
+    private static int LengthOfNumeral(ReadOnlySpan<byte> text)
+    {
+        int length = IndexOrLength(text, text.IndexOfAnyExcept(DigitsAndDot));
+        length += text[length..] is [(byte)'e' or (byte)'E', (byte)'+' or (byte)'-', ..] ? 2 : 0;
+        return length + IndexOrLength(text[length..], text[length..].IndexOfAnyExcept(WordBytes));
+    }
 
     private static int LengthOfComment(ReadOnlySpan<byte> text) =>
         LengthOfLongBrackets(text) ?? IndexOrLength(text, text.IndexOfAny("\r\n"u8));

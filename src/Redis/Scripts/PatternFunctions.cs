@@ -25,11 +25,11 @@ internal sealed class PatternFunctions
         _nextMatch = limits.Export(NextMatch);
     }
 
-    public void Find() => Find(isPlain: _lua.ToBoolean(4) || !TextAt(2).ContainsAny(SpecialBytes));
+    public void Find() => Find(isPlain: _lua.ToBoolean(4) || !_lua.TextAt(2).ContainsAny(SpecialBytes));
 
     public void Find(bool isPlain)
     {
-        var matcher = new PatternMatcher(TextAt(1), isPlain ? TextAt(2) : PatternAt(2), _limits);
+        var matcher = new PatternMatcher(_lua.TextAt(1), isPlain ? _lua.TextAt(2) : PatternAt(2), _limits);
         int from = StartIn(matcher.Text);
         if (isPlain ? !matcher.SearchPlain(from) : !matcher.Search(from))
         {
@@ -44,7 +44,7 @@ internal sealed class PatternFunctions
 
     public void Match()
     {
-        var matcher = new PatternMatcher(TextAt(1), PatternAt(2), _limits);
+        var matcher = new PatternMatcher(_lua.TextAt(1), PatternAt(2), _limits);
         if (matcher.Search(StartIn(matcher.Text)))
         {
             PushCaptures(matcher, minCount: 1);
@@ -58,7 +58,7 @@ internal sealed class PatternFunctions
     /// <summary>Pushes an iterator. Its upvalues are the text, the pattern and the next position.</summary>
     public void MatchEach()
     {
-        TextAt(1);
+        _lua.TextAt(1);
         PatternAt(2);
         _lua.PushCopy(1);
         _lua.PushCopy(2);
@@ -68,22 +68,22 @@ internal sealed class PatternFunctions
 
     public void Replace()
     {
-        var matcher = new PatternMatcher(TextAt(1), PatternAt(2), _limits);
-        ReadOnlySpan<byte> replacement = TextAt(3);
-        long maxCount = IntegerAt(4, ifNil: long.MaxValue);
+        var matcher = new PatternMatcher(_lua.TextAt(1), PatternAt(2), _limits);
+        ReadOnlySpan<byte> replacement = _lua.TextAt(3);
+        long maxCount = _lua.IntegerAt(4, ifNil: long.MaxValue);
         maxCount = matcher.IsAnchored ? Math.Min(maxCount, 1) : maxCount;
         var output = new ArrayBufferWriter<byte>();
         int copied = 0;
         int count = 0;
         for (int from = 0; count < maxCount && matcher.Search(from); from = Math.Max(matcher.End, matcher.Start + 1))
         {
-            Append(output, matcher.Text[copied..matcher.Start]);
+            _limits.Append(output, matcher.Text[copied..matcher.Start]);
             AppendReplacement(output, matcher, replacement);
             copied = matcher.End;
             count++;
         }
 
-        Append(output, matcher.Text[copied..]);
+        _limits.Append(output, matcher.Text[copied..]);
         _lua.PushBytes(output.WrittenSpan);
         _lua.PushInteger(count);
     }
@@ -126,12 +126,12 @@ internal sealed class PatternFunctions
     {
         while (rest.IndexOf((byte)'%') is >= 0 and int at && at < rest.Length - 1)
         {
-            Append(output, rest[..at]);
-            Append(output, PartOf(matcher, rest.Slice(at + 1, 1)));
+            _limits.Append(output, rest[..at]);
+            _limits.Append(output, PartOf(matcher, rest.Slice(at + 1, 1)));
             rest = rest[(at + 2)..];
         }
 
-        Append(output, rest);
+        _limits.Append(output, rest);
     }
 
     private static ReadOnlySpan<byte> PartOf(scoped in PatternMatcher matcher, ReadOnlySpan<byte> escaped)
@@ -145,68 +145,15 @@ internal sealed class PatternFunctions
         return end == PatternMatcher.NoEnd ? Encoding.ASCII.GetBytes($"{start + 1}") : matcher.Text[start..end];
     }
 
-    private void Append(ArrayBufferWriter<byte> output, ReadOnlySpan<byte> bytes)
-    {
-        long length = (long)output.WrittenCount + bytes.Length;
-        LuaLimits.CheckStringBytes(length);
-        _limits.CheckMemory(length);
-        output.Write(bytes);
-    }
-
     // The third argument counts from 1, or from the end if it is negative.
     private int StartIn(ReadOnlySpan<byte> text)
     {
-        long position = IntegerAt(3, ifNil: 1);
+        long position = _lua.IntegerAt(3, ifNil: 1);
         return (int)Math.Clamp(position < 0 ? text.Length + position : position - 1, 0, text.Length);
     }
 
     private ReadOnlySpan<byte> PatternAt(int index) =>
-        TextAt(index) is { Length: <= MaxPatternBytes } pattern
+        _lua.TextAt(index) is { Length: <= MaxPatternBytes } pattern
             ? pattern
             : throw new ScriptException($"a pattern may have at most {MaxPatternBytes} bytes");
-
-    private ReadOnlySpan<byte> TextAt(int index)
-    {
-        if (_lua.Type(index) != LuaType.String)
-        {
-            Convert(index, "text");
-        }
-
-        return _lua.BytesAt(index);
-    }
-
-    private long IntegerAt(int index, long ifNil)
-    {
-        if (_lua.IsNoneOrNil(index))
-        {
-            return ifNil;
-        }
-
-        if (!_lua.IsInteger(index))
-        {
-            Convert(index, "integer");
-        }
-
-        return _lua.ToInteger(index);
-    }
-
-    // Replaces an argument by its result of a function in convert.lua.
-    private void Convert(int index, string function)
-    {
-        if (_lua.IsNone(index))
-        {
-            throw new ScriptException("bad argument (string expected, got no value)");
-        }
-
-        _lua.GetGlobal("convert");
-        _lua.GetField(-1, function);
-        _lua.PushCopy(index);
-        if (_lua.PCall(1, 1, 0) != LuaStatus.OK)
-        {
-            throw new ScriptException(_lua.ToString(-1, callMetamethod: false));
-        }
-
-        _lua.Replace(index);
-        _lua.Pop(1);
-    }
 }

@@ -3,10 +3,18 @@ local bit = {}
 
 local MASK = 0xffffffff
 local SIGN = 0x80000000
+local MAX_SHIFTED = 1 << 51
+local SHIFT_TO_LOW_BITS = 3.0 * MAX_SHIFTED
 
+-- Redis adds a constant that moves a number to the low bits of its float. That rounds a tie to the even number, and
+-- gives other bits than the lowest for a larger number.
 local function unsigned(value)
   local number = convert.number(value)
-  return (math.tointeger(number) or math.tointeger((number + 0.5) // 1 % 2 ^ 32) or 0) & MASK
+  local whole = math.tointeger(number)
+  if whole and whole > -MAX_SHIFTED and whole < MAX_SHIFTED then
+    return whole & MASK
+  end
+  return (string.unpack('<I4', string.pack('<d', number + SHIFT_TO_LOW_BITS)))
 end
 
 local function signed(bits)

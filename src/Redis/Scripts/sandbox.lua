@@ -137,14 +137,10 @@ setmetatable(globals, {
 })
 
 function globals.tonumber(value, base)
-  if base == nil or base == 10 then
+  if base == nil or convert.int32(base) == 10 then
     return convert.to_number(value)
   end
-  local digits = convert.text(value)
-  if base == 16 then
-    digits = string.gsub(digits, '^0[xX]', '')
-  end
-  return tonumber(digits, convert.integer(base))
+  return convert.to_unsigned(convert.text(value), convert.int32(base))
 end
 
 function globals.collectgarbage(option)
@@ -335,7 +331,7 @@ end
 function run(script, digest, seed, keys, arguments)
   protocol, running_script, running_digest = 2, script, digest
   globals.KEYS, globals.ARGV = keys, arguments
-  math.randomseed(seed)
+  standard.set_random_state(seed)
   local has_succeeded, result = xpcall(script, describe)
   if not has_succeeded and type(result) ~= 'table' then
     result = describe(result) -- an error in the handler, or for lack of memory

@@ -4,13 +4,15 @@
 local ELEMENTS_PER_STEP = 256
 
 local fail, normalize_number = convert.fail, convert.normalize_number
-local number, integer, text_of = convert.number, convert.integer, convert.text
+local number, integer, int32, text_of = convert.number, convert.integer, convert.int32, convert.text
 local type, select, number_type, move, min = type, select, math.type, table.move, math.min
 local metatable_of = debug.getmetatable
 
 -- Strings -------------------------------------------------------------------------------------------------------------
 
-local strings = { find = find_pattern, match = match_pattern, gmatch = match_each, gfind = match_each }
+local strings = {
+  find = find_pattern, match = match_pattern, gmatch = match_each, gfind = match_each, format = format_string,
+}
 for _, name in ipairs({ 'len', 'lower', 'reverse', 'upper' }) do
   local native = string[name]
   strings[name] = function(text)
@@ -80,26 +82,6 @@ function strings.rep(text, count)
     return ''
   end
   return string.rep(text_of(text), integer(count))
-end
-
-local FORMAT_CONVERSIONS = { s = text_of, q = text_of }
-for letter in string.gmatch('cdiouxX', '.') do
-  FORMAT_CONVERSIONS[letter] = integer
-end
-for letter in string.gmatch('eEfgG', '.') do
-  FORMAT_CONVERSIONS[letter] = number
-end
-
-function strings.format(form, ...)
-  local values, index = { ... }, 0
-  return (string.gsub(text_of(form), '(%%[-+ #%d.]*(.?))', function(option, letter)
-    if option == '%%' then
-      return '%'
-    end
-    local conversion = FORMAT_CONVERSIONS[letter] or fail("invalid option '%%%s' to 'format'", letter)
-    index = index + 1
-    return string.format(option, conversion(values[index]))
-  end))
 end
 
 operators.string_metatable.__index = strings
@@ -258,11 +240,12 @@ local UNARY = {
   floor = function(x) return x // 1 end,
   ceil = function(x) return -(-x // 1) end, -- it can be -0
   log10 = function(x) return math.log(x, 10) end,
-  sinh = function(x) return (math.exp(x) - math.exp(-x)) / 2 end,
-  cosh = function(x) return (math.exp(x) + math.exp(-x)) / 2 end,
-  tanh = function(x) return 1 - 2 / (math.exp(2 * x) + 1) end,
+  deg = function(x) return x / (math.pi / 180) end,
+  sinh = hyperbolic_sine,
+  cosh = hyperbolic_cosine,
+  tanh = hyperbolic_tangent,
 }
-for name in string.gmatch('abs acos asin atan cos deg exp log rad sin sqrt tan', '%S+') do
+for name in string.gmatch('abs acos asin atan cos exp log rad sin sqrt tan', '%S+') do
   UNARY[name] = math[name]
 end
 for name, calculate in pairs(UNARY) do
@@ -276,7 +259,7 @@ local BINARY = {
   fmod = math.fmod,
   mod = math.fmod,
   pow = function(a, b) return a ^ b end,
-  ldexp = function(mantissa, exponent) return mantissa * 2 ^ integer(exponent) end,
+  ldexp = function(mantissa, exponent) return scale_by_two(mantissa, int32(exponent)) end,
 }
 for name, calculate in pairs(BINARY) do
   maths[name] = function(a, b)
@@ -285,8 +268,10 @@ for name, calculate in pairs(BINARY) do
 end
 
 function maths.modf(x)
-  local whole, fraction = math.modf(number(x))
-  return normalize_number(whole), normalize_number(fraction)
+  x = number(x) * 1.0
+  local sign = (x < 0 or 1 / x < 0) and -1.0 or 1.0 -- both parts have it, also a zero
+  local whole, fraction = math.modf(x * sign)
+  return normalize_number(whole * sign), normalize_number(fraction * sign)
 end
 
 function maths.frexp(x)
@@ -313,17 +298,37 @@ for name, choose in pairs({ min = math.min, max = math.max }) do
   end
 end
 
-function maths.random(first, second)
-  if second then
-    return math.random(integer(first), integer(second))
-  elseif first then
-    return math.random(1, integer(first))
-  end
-  return math.random()
+-- Redis has the generator lrand48 of POSIX, and takes 32 bits of each argument.
+local RANDOM_MULTIPLIER, RANDOM_INCREMENT, RANDOM_MASK = 0x5deece66d, 0xb, (1 << 48) - 1
+local MAX_RANDOM = (1 << 31) - 1
+local random_state
+
+local function set_random_state(state)
+  random_state = state
 end
 
 function maths.randomseed(seed)
-  math.randomseed(integer(seed))
+  random_state = int32(seed) << 16 | 0x330e
 end
 
-return { string = strings, table = tables, math = maths, unpack = unpack, ipairs = raw_ipairs }
+function maths.random(...)
+  random_state = random_state * RANDOM_MULTIPLIER + RANDOM_INCREMENT & RANDOM_MASK
+  local fraction = (random_state >> 17) % MAX_RANDOM / MAX_RANDOM
+  local count, first, second = select('#', ...), ...
+  if count == 0 then
+    return fraction
+  elseif count > 2 then
+    fail('wrong number of arguments')
+  end
+
+  local low, high = count == 1 and 1 or int32(first), int32(count == 1 and first or second)
+  if low > high then
+    fail("bad argument #%d to 'random' (interval is empty)", count)
+  end
+  return math.floor(fraction * int32(high - low + 1)) + low
+end
+
+return {
+  string = strings, table = tables, math = maths, unpack = unpack, ipairs = raw_ipairs,
+  set_random_state = set_random_state,
+}
