@@ -28,11 +28,19 @@ public static class Telemetry
     /// <summary>True if an OTLP receiver for metrics, traces and logs is configured.</summary>
     public static bool IsExported => !string.IsNullOrEmpty(Environment.GetEnvironmentVariable(EndpointVariable));
 
+    /// <summary>
+    /// Keeps ASP.NET from adding the client's address and the Host to the activity of a request, which it also creates
+    /// for a log. It would drop a request with an invalid Host. Call this before a web server of this process starts.
+    /// </summary>
+    public static void SuppressRequestTags() =>
+        AppContext.SetSwitch("Microsoft.AspNetCore.Hosting.SuppressActivityOpenTelemetryData", true);
+
     /// <summary>Adds the metrics and the exporters.</summary>
     /// <param name="services">The services of the host.</param>
     /// <param name="processName">The name of the node or gateway.</param>
     internal static void AddTelemetry(this IServiceCollection services, string processName)
     {
+        SuppressRequestTags();
         OpenTelemetryBuilder telemetry = services
             .AddOpenTelemetry()
             .WithMetrics(static metrics => metrics.AddMeter("Diststore.*", "System.Runtime").AddPrometheusExporter());
@@ -44,8 +52,6 @@ public static class Telemetry
             return;
         }
 
-        // Otherwise ASP.NET adds the client's address to each span, and fails on an invalid Host before HostCheck runs.
-        AppContext.SetSwitch("Microsoft.AspNetCore.Hosting.SuppressActivityOpenTelemetryData", true);
         services.Configure<OpenTelemetryLoggerOptions>(static logs => logs.IncludeFormattedMessage = true);
         telemetry
             .ConfigureResource(resource => Describe(resource, processName))

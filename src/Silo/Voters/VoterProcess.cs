@@ -79,6 +79,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         _address = $"{options.Endpoint}";
         _joinAddresses = [.. options.JoinAddresses];
         _logger = loggers.CreateLogger<VoterProcess>();
+        Telemetry.SuppressRequestTags();
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
             new WebApplicationOptions { ApplicationName = "Diststore.Voters" }
         );

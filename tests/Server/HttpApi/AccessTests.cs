@@ -1,9 +1,11 @@
+using System.Diagnostics;
 using System.Net;
 using Diststore.Core.Model.Entries;
 using Diststore.HttpApi.Settings;
 using Diststore.Server.Settings.Sections;
 using Diststore.Server.Settings.Values;
 using Diststore.Tests.Common.Http;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Server.Tests.HttpApi;
 
@@ -56,6 +58,20 @@ public sealed class AccessTests : IAsyncLifetime
             status,
             (await _server.SendAsync($"GET {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")).Status
         );
+
+    [Fact]
+    public async Task An_invalid_international_host_is_refused_also_if_a_request_has_an_activity()
+    {
+        // A log level for one provider has the same effect, because it overrides the filter for ASP.NET's category.
+        using var listener = new ActivityListener
+        {
+            ShouldListenTo = source => source == _server.Services.GetRequiredService<ActivitySource>(),
+            Sample = static (ref _) => ActivitySamplingResult.AllData,
+        };
+        ActivitySource.AddActivityListener(listener);
+
+        Assert.Equal(421, (await _server.SendAsync("GET /v1/kv/k HTTP/1.1\r\nHost: xn--\r\n\r\n")).Status);
+    }
 
     [Fact]
     public async Task HTTP_1_0_requests_without_a_host_are_served() =>
