@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Diststore.Cli.Invocation;
+using Diststore.Core.Concurrency;
 
 namespace Diststore.Cli.Redis;
 
@@ -42,7 +43,7 @@ internal sealed class RedisFollower(
                 }
             }
 
-            await Task.WhenAny(confirmation, Task.Delay(RoundPause, TimeProvider.System, cancellationToken));
+            await confirmation.EndsWithinAsync(RoundPause, TimeProvider.System, cancellationToken);
         }
 
         bool compares = await confirmation;

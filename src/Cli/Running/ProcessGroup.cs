@@ -4,6 +4,7 @@ using System.IO.Pipes;
 using System.Runtime.InteropServices;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
+using Diststore.Core.Concurrency;
 
 namespace Diststore.Cli.Running;
 
@@ -86,7 +87,7 @@ internal sealed partial class ProcessGroup : IDisposable
     public Task TerminateAsync(TimeSpan time)
     {
         Send(SignalTerminate);
-        return Task.WhenAny(Process.WaitForExitAsync(), Task.Delay(time, TimeProvider.System));
+        return Process.WaitForExitAsync().EndsWithinAsync(time, TimeProvider.System);
     }
 
     public void Dispose()

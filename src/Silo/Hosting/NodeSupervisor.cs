@@ -233,8 +233,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     {
         string reasonBefore = _notRunningReason;
         Task joining = JoinAsync(slowStartWarning, stop);
-        Task firstCompleted = await Task.WhenAny(joining, Task.Delay(OutageServerDelay, _time, stop));
-        if (firstCompleted != joining)
+        if (!await joining.EndsWithinAsync(OutageServerDelay, _time, stop))
         {
             await _outageServer.StartAsync();
         }

@@ -117,7 +117,7 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
             // The data is older than the gateway wants, so this node polls the primary first. GatewayInvalidationPoller
             // allows roughly request.MaxAge for a reply, so this node waits only half as long. A reply with old data is
             // better than a timeout, after which the gateway would poll another node.
-            await Task.WhenAny(poller.RefreshAsync(), Task.Delay(replyTimeout / 2, context.Time));
+            await poller.RefreshAsync().WaitAsync(replyTimeout / 2, context.Time).IgnoreFailure();
         }
 
         if (DataAge is not { } age)

@@ -125,7 +125,7 @@ internal sealed class DamagedStoreRepair(
             new RepairSource(context, versions, nodes, stopRepair.Token),
             stopRepair.Token
         );
-        while (await Task.WhenAny(repair, Task.Delay(CheckPeriod, context.Time)) != repair)
+        while (!await repair.EndsWithinAsync(CheckPeriod, context.Time))
         {
             // If an intact master has come back, a normal sync replaces the repair.
             if (HasIntactMaster(damaged, await context.PingOthersAsync()))

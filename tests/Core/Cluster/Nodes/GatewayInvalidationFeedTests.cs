@@ -123,6 +123,23 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
         Assert.Empty((await AskAsync(told, TimeSpan.Zero)).Page.Changes);
     }
 
+    [Fact]
+    public async Task A_poll_that_refreshes_the_data_leaves_no_timer_behind()
+    {
+        var time = new TestTime();
+        TimeSpan maxAge = TimeSpan.FromMilliseconds(346);
+        Node node = new NodeBuilder(new MemoryStore(Guid.NewGuid(), time), new OneNode()) { Time = time }.Build();
+        node.Start();
+        var request = new GatewayInvalidationRequest(Guid.Empty, Since: null, TimeSpan.Zero, maxAge, default);
+
+        // Before the first election, the node has no data that could be fresh.
+        await node.GetInvalidationsAsync(request);
+
+        await Eventually.TrueAsync(() => !time.HasTimer(maxAge / 2));
+        Task stopping = node.StopAsync();
+        await time.AdvanceUntilAsync(() => Task.FromResult(stopping.IsCompleted));
+    }
+
     private async Task<GatewayInvalidationReply> AskAsync(GatewayInvalidationReply? had, TimeSpan wait)
     {
         (InvalidationPage? page, InvalidationNumber last) = (had?.Page, had?.LastInvalidation ?? default);
