@@ -1,7 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Diagnostics.Metrics;
 using System.Net;
-using System.Net.Http.Headers;
 using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
@@ -273,10 +272,10 @@ public class DiststoreClient : IDisposable
         CancellationToken cancellationToken = default
     )
     {
-        MediaTypeHeaderValue type = MediaTypeHeaderValue.Parse(options?.ContentType ?? MediaTypes.Bytes);
+        string type = MediaTypes.ForHeader(options?.ContentType);
         return _writes.PutAsync(
             key,
-            () => new ReadOnlyMemoryContent(value) { Headers = { ContentType = type } },
+            () => new ReadOnlyMemoryContent(value).WithType(type),
             hasSingleUseBody: false,
             isLongRunning: value.Length > CallRunner.LargeBodyBytes,
             options,
@@ -317,10 +316,10 @@ public class DiststoreClient : IDisposable
     {
         ArgumentNullException.ThrowIfNull(value);
         long? start = value.CanSeek ? value.Position : null;
-        MediaTypeHeaderValue type = MediaTypeHeaderValue.Parse(options?.ContentType ?? MediaTypes.Bytes);
+        string type = MediaTypes.ForHeader(options?.ContentType);
         return _writes.PutAsync(
             key,
-            () => new BorrowedStreamContent(value, start, type),
+            () => new BorrowedStreamContent(value, start).WithType(type),
             hasSingleUseBody: start is null,
             isLongRunning: true,
             options,

@@ -13,6 +13,8 @@ public sealed class ConfigurationEncodingTests
     [InlineData("application/octet-stream", "EFBBBFC3A4", "ä")]
     [InlineData("application/json", "FFFE2200E4002200", "ä")]
     [InlineData("application/json; charset=iso-8859-1", "22E422", "ä")]
+    [InlineData("application/json;", "226122", "a")]
+    [InlineData("Application/JSON ;; Charset = iso-8859-1;", "22E422", "ä")]
     public void A_byte_order_mark_or_else_the_charset_gives_the_encoding(string type, string hex, string text) =>
         Assert.Equal(text, Read(type, hex));
 

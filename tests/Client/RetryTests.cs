@@ -250,15 +250,17 @@ public sealed partial class RetryTests
         Assert.Empty(script.Sent);
     }
 
-    [Fact]
-    public async Task A_media_type_that_is_none_is_the_caller_s_mistake()
+    [Theory]
+    [InlineData("text/plain\r\nIf-Match: *")]
+    [InlineData("text/\u00e4")]
+    public async Task A_media_type_that_no_header_can_carry_is_the_caller_s_mistake(string type)
     {
         using DiststoreClient client = new Script().Client();
-        var none = new PutOptions { ContentType = "none" };
+        var none = new PutOptions { ContentType = type };
 
         await Assert.ThrowsAsync<FormatException>(() => client.PutAsync("k", "v", none));
         await Assert.ThrowsAsync<FormatException>(() => client.PutAsync("k", new MemoryStream(), none));
-        await Assert.ThrowsAsync<FormatException>(() => client.Node().PutAsync("k", "v", "none"));
+        await Assert.ThrowsAsync<FormatException>(() => client.Node().PutAsync("k", "v", type));
     }
 
     [Fact]

@@ -82,7 +82,7 @@ internal sealed class PutCommand : ClusterCommand
         // If the key became text, a live configuration would silently lose its members.
         if (parsed.GetValue(_type) is null && !parsed.GetValue(_ifAbsent))
         {
-            if (await ReadTypeAsync(client, key, cancellationToken) is { } type && ConfigurationValues.IsJson(type))
+            if (await ReadTypeAsync(client, key, cancellationToken) is { } type && MediaTypes.IsJson(type))
             {
                 string name = $"the key is {type}, which only --content-type changes, and the value";
                 bytes = Encoding.UTF8.GetBytes(ConfigurationValues.ReadJson(name, bytes));

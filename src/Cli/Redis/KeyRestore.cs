@@ -194,7 +194,6 @@ internal sealed class KeyRestore(
             return (await cluster.Http.PutAsync(name, entry.Value, options, cancellationToken)).IsApplied;
         }
 
-        // Unlike a put, a transaction keeps the exact text of a media type, even of an invalid one.
         DiststoreTransaction put = new DiststoreTransaction().Put(name, entry.Value, entry.ContentType, expiry);
         TransactionResult result = await cluster.Http.TransactAsync(
             replaces ? put : put.IfAbsent(name),

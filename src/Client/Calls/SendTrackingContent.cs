@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Http.Headers;
 
 namespace Diststore.Client;
 
@@ -14,7 +15,9 @@ internal sealed class SendTrackingContent : HttpContent
     public SendTrackingContent(HttpContent body)
     {
         _body = body;
-        foreach ((string name, IEnumerable<string> values) in body.Headers)
+
+        // Any other way to read a header would parse and rewrite it.
+        foreach ((string name, HeaderStringValues values) in body.Headers.NonValidated)
         {
             Headers.TryAddWithoutValidation(name, values);
         }

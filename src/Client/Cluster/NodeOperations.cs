@@ -1,4 +1,3 @@
-using System.Net.Http.Headers;
 using System.Runtime.CompilerServices;
 using System.Text;
 
@@ -43,7 +42,7 @@ public class NodeOperations
         CancellationToken cancellationToken = default
     )
     {
-        MediaTypeHeaderValue type = MediaTypeHeaderValue.Parse(contentType ?? MediaTypes.Bytes);
+        string type = MediaTypes.ForHeader(contentType);
         var call = new Call(
             "put_local",
             HttpMethod.Post,
@@ -51,7 +50,7 @@ public class NodeOperations
             RetryCondition.IfNotSent
         )
         {
-            Content = () => new ReadOnlyMemoryContent(value) { Headers = { ContentType = type } },
+            Content = () => new ReadOnlyMemoryContent(value).WithType(type),
         };
         return _runner.RunAsync(call, Parse, cancellationToken);
 

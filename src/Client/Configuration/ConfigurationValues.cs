@@ -1,4 +1,3 @@
-using System.Net.Http.Headers;
 using System.Text;
 using System.Text.Json;
 using Diststore.Core.Formats;
@@ -76,24 +75,10 @@ internal sealed class ConfigurationValues(string prefix, Action<Exception> repor
         return values;
     }
 
-    /// <summary>Returns whether a media type is that of JSON.</summary>
-    public static bool IsJson(string contentType)
-    {
-        if (!MediaTypeHeaderValue.TryParse(contentType, out MediaTypeHeaderValue? type))
-        {
-            return false;
-        }
-
-        // Compares the whole name, because application/jsonl is another type.
-        return string.Equals(type.MediaType, "application/json", StringComparison.OrdinalIgnoreCase)
-            || type.MediaType!.EndsWith("+json", StringComparison.OrdinalIgnoreCase);
-    }
-
     // Returns null if the media type has no known charset, such as the common utf8.
     private static Encoding? EncodingOf(DiststoreEntry entry)
     {
-        _ = MediaTypeHeaderValue.TryParse(entry.ContentType, out MediaTypeHeaderValue? type);
-        string charset = type?.CharSet?.Trim('"') ?? "utf-8";
+        string charset = MediaTypes.CharsetOf(entry.ContentType) ?? "utf-8";
         try
         {
             return CodePagesEncodingProvider.Instance.GetEncoding(charset)
@@ -111,7 +96,7 @@ internal sealed class ConfigurationValues(string prefix, Action<Exception> repor
         Dictionary<string, string?> values = [];
         try
         {
-            if (IsJson(entry.ContentType))
+            if (MediaTypes.IsJson(entry.ContentType))
             {
                 ReadJson(
                     $"The value of '{entry.Key}' has the media type {entry.ContentType}, but",
@@ -123,7 +108,7 @@ internal sealed class ConfigurationValues(string prefix, Action<Exception> repor
                 return new Converted(entry, values);
             }
 
-            if (last is not null && IsJson(last.Entry.ContentType))
+            if (last is not null && MediaTypes.IsJson(last.Entry.ContentType))
             {
                 report(
                     new FormatException(

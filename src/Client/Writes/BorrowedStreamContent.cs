@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Http.Headers;
 
 namespace Diststore.Client;
 
@@ -11,11 +10,10 @@ internal sealed class BorrowedStreamContent : HttpContent
     private readonly Stream _source;
     private readonly long? _start; // the offset from which each attempt reads; null if the stream cannot seek
 
-    public BorrowedStreamContent(Stream stream, long? start, MediaTypeHeaderValue contentType)
+    public BorrowedStreamContent(Stream stream, long? start)
     {
         _source = stream;
         _start = start;
-        Headers.ContentType = contentType;
     }
 
     protected override Task SerializeToStreamAsync(Stream stream, TransportContext? context) =>

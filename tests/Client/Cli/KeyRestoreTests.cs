@@ -86,6 +86,18 @@ public sealed class KeyRestoreTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_large_value_keeps_a_media_type_that_is_invalid_in_dotnet()
+    {
+        await _backup.By.Http.TransactAsync(
+            new DiststoreTransaction().Put("a", new byte[11 << 19], "application/pdf;")
+        );
+
+        Assert.Equal(new RestoreOutput(1, 0), await Restore().RunAsync("*"));
+
+        Assert.Equal("application/pdf;", (await _cluster.By.Http.GetAsync("a"))!.ContentType);
+    }
+
+    [Fact]
     public async Task A_replacement_makes_only_the_matching_keys_equal_to_the_backup()
     {
         await _backup.By.Http.PutAsync("jobs:typed", "old");
@@ -265,7 +277,10 @@ public sealed class KeyRestoreTests : IAsyncLifetime
 
     private async Task<(int, Connections)> StartAsync(long quotaBytes = 0)
     {
-        DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync(quotaBytes: quotaBytes);
+        DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync(
+            MediaTypeTests.AllowLargeValues,
+            quotaBytes
+        );
         var options = new DiststoreClientOptions { Addresses = { node.Address } };
         var address = RedisAddress.Parse($"redis://127.0.0.1:{node.RedisPort}", "node");
         RedisClient redis = await RedisClient.ConnectAsync(address, "node", options, default);
