@@ -144,7 +144,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             Random = new Random(),
         }.Build();
 
-        WebApplication app = BuildPorts(node, time, configure, hasRedisPort: services is not null);
+        WebApplication app = BuildPorts(node, time, configure, hasRedisPort: services?.CommandThread is not null);
         node.Start();
         try
         {
