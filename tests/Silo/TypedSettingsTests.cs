@@ -79,6 +79,11 @@ public sealed class TypedSettingsTests : IDisposable
     [InlineData("Data:Path", "/data ", "space")]
     [InlineData("Data:Path", " /data", "space")]
     [InlineData("Data:Path", "/data # the volume", "comment")]
+    [InlineData("Data:Path", "/data\t#volume", "comment")]
+    [InlineData("History:Prefixes", "config/,shop/ # note", "comment")]
+    [InlineData("History:Prefixes", "\"config/,shop/\"", "quote")]
+    [InlineData("Security:Tokens", "hunter2 # former,unused", "comment")]
+    [InlineData("Http:Port", "8181 # note", "comment")]
     [InlineData("Data:Path", "~/data", "shell")]
     [InlineData("Data:Path", "$HOME/data", "shell")]
     [InlineData("Data:Path", "/d\uFFFDta", "UTF-8")]
@@ -90,6 +95,15 @@ public sealed class TypedSettingsTests : IDisposable
         Assert.StartsWith($"Diststore:{setting} is invalid. ", message);
         Assert.Contains(cause, message);
         Assert.DoesNotContain(value, message);
+    }
+
+    [Theory]
+    [InlineData("\"config/,shop/ # note\"")]
+    [InlineData("""["config/", "shop/ # note"]""")]
+    public void A_comment_inside_a_value_of_a_settings_file_is_named(string json)
+    {
+        File.WriteAllText(_folder["json"], $$"""{ "Diststore:History:Prefixes": {{json}} }""");
+        Assert.Contains("comment", Refusal("--config", _folder["json"]));
     }
 
     [Fact]

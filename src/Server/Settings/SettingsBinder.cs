@@ -94,10 +94,11 @@ public static class SettingsBinder
 
     private static object Parse(string text, PropertyInfo property)
     {
-        // Any text is a valid key, and all nodes may have the same one with quotes.
+        // Any text is a valid key, and all nodes may have the same one with quotes. ClusterSettings.Normalize checks
+        // new prefixes, because a check here would also refuse those that a cluster has stored.
         Type type = property.PropertyType;
-        bool isKey = property.Name == nameof(SecurityOptions.ClusterKey);
-        if (!isKey && EnvFileRemains.Find(text, isVerbatim: type == typeof(string)) is { } problem)
+        bool takesAnyText = property.Name is nameof(SecurityOptions.ClusterKey) or nameof(HistoryOptions.Prefixes);
+        if (!takesAnyText && EnvFileRemains.Find(text, isVerbatim: type == typeof(string)) is { } problem)
         {
             throw new ConfigurationException(problem);
         }

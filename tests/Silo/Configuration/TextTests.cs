@@ -14,6 +14,7 @@ public sealed class TextTests
 
     private static readonly Gen<string> Name = Gen.OneOf(
         Word,
+        Gen.OneOf(";a", "//a"),
         Gen.String[Gen.Char[' ', '~'], 1, 8].Where(static name => name[0] != '#')
     );
 
@@ -56,9 +57,65 @@ public sealed class TextTests
         Assert.Single(ConfigurationText.Parse("# ours\rRedis:Scripts=false\r").Settings);
 
     [Theory]
+    [InlineData("History:Prefixes=config/,shop/ # note")]
+    [InlineData("History:Prefixes=config/,shop/\t#note")]
+    [InlineData("History:Prefixes=config/ # not shop/, for now")]
+    [InlineData("History:Prefixes=default # note")]
+    [InlineData("Data:MaxBytes=20GiB # note")]
+    [InlineData("Redis:EvictableDatabases=1,2 # note")]
+    [InlineData("revoked 0123456789abcdef # note")]
+    [InlineData("shop read HASH #ticket")]
+    [InlineData("shop read HASH shop/ # note")]
+    [InlineData(";former admin HASH")]
+    [InlineData("//former admin HASH")]
+    public void A_comment_in_the_wrong_place_or_form_is_named(string line)
+    {
+        string text = $"# ours\n{line.Replace("HASH", Named("shop").Hash)}";
+        string message = Assert.Throws<ConfigurationException>(() => ConfigurationText.Parse(text)).Message;
+        Assert.Matches("^Line 2 is invalid.* comment", message);
+    }
+
+    [Theory]
+    [InlineData("config/,shop/ # note", "comment")]
+    [InlineData("config/,shop/# note", "comment")]
+    [InlineData("config/,shop/ ; note", "comment")]
+    [InlineData("config/,shop // note", "comment")]
+    [InlineData("config/ shop/", "commas")]
+    [InlineData("config/;shop/", "commas")]
+    [InlineData("user: shop:", "commas")]
+    [InlineData("config/\u00A0shop/", "commas")]
+    [InlineData("[config/, shop/]", "brackets")]
+    [InlineData("config/,shop/\"", "quotes")]
+    [InlineData("\u201Cconfig/,shop/\u201D", "quotes")]
+    [InlineData("config/,b\uFFFDro/", "UTF-8")]
+    [InlineData("config/,shop/\u200B", "invisible")]
+    public void Prefixes_that_would_match_no_key_are_refused(string value, string cause) =>
+        Assert.Contains(
+            cause,
+            Assert.Throws<ConfigurationException>(() => ClusterSettings.Normalize("History:Prefixes", value)).Message
+        );
+
+    [Theory]
+    [InlineData(" config/ , shop/\r", "config/,shop/")]
+    [InlineData("default\r", "config/,flags/")]
+    [InlineData("$SYS/,C# jobs/,My App/,chat/#ops", "$SYS/,C# jobs/,My App/,chat/#ops")]
+    public void Unusual_prefixes_are_understood(string value, string expected) =>
+        Assert.Equal(expected, ClusterSettings.Normalize("History:Prefixes", value).Value);
+
+    [Fact]
+    public void A_stored_prefix_with_a_comment_stops_neither_a_start_nor_a_change()
+    {
+        ClusterConfiguration stored = ClusterConfiguration.Empty with
+        {
+            Settings = new Dictionary<string, string> { ["History:Prefixes"] = "config/,shop/ # note" },
+        };
+        ClusterConfiguration changed = stored.Apply(ConfigurationText.Parse("Redis:Scripts=false"));
+        Assert.Equal(["config/", "shop/ # note"], ClusterSettings.Of(changed).HistoryKeys.Prefixes);
+    }
+
+    [Theory]
     [InlineData("-")]
     [InlineData("*-")]
-    [InlineData("#ticket")]
     [InlineData("\"shop/\"")]
     [InlineData("'shop/'")]
     [InlineData("shop/*")]

@@ -3,6 +3,7 @@ using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Server.Settings.Sections;
+using Diststore.Server.Settings.Values;
 using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Server.Settings.Cluster;
@@ -102,7 +103,12 @@ public sealed class ClusterSettings : IClusterSettings
             );
         }
 
-        ClusterSettings parsed = value == "default" ? Default : new ClusterSettings([new(known, value)]);
+        if (known == "History:Prefixes" && TypedPrefixes.FindProblem(value) is { } problem)
+        {
+            throw new ConfigurationException($"Diststore:{known} is invalid. {problem}");
+        }
+
+        ClusterSettings parsed = value.Trim() == "default" ? Default : new ClusterSettings([new(known, value)]);
         return new(known, parsed.Values[known]);
     }
 

@@ -3,12 +3,14 @@ using System.Text;
 using Diststore.Core.Model.Configuration;
 using Diststore.Server.Access;
 using Diststore.Server.Formats;
+using Diststore.Server.Settings.Values;
 
 namespace Diststore.Server.Settings.Cluster;
 
 /// <summary>
 /// The file of <c>diststore config apply</c>. Its lines are <c>SETTING=VALUE</c>, <c>revoked ID</c>, and for a token
-/// <c>NAME ROLE SHA256 [PREFIX [ROLE PREFIX]...]</c>. Comments begin with #. <c>Security:TokensFile</c> is the same.
+/// <c>NAME ROLE SHA256 [PREFIX [ROLE PREFIX]...]</c>. A comment is a line that begins with #.
+/// <c>Security:TokensFile</c> is the same.
 /// </summary>
 public static class ConfigurationText
 {
@@ -53,6 +55,11 @@ public static class ConfigurationText
                 return;
             }
 
+            ConfigurationException.ThrowIf(EnvFileRemains.HasComment(line), EnvFileRemains.CommentProblem);
+            ConfigurationException.ThrowIf(
+                BeginsLikeComment(line),
+                "A comment begins with #. If ; or // begins a token's name, percent-encode it."
+            );
             if (fields is ["revoked", var id])
             {
                 ConfigurationRules.CheckId(id);
@@ -97,10 +104,7 @@ public static class ConfigurationText
                     (string[])[RoleNames.Of(rule.Role), rule.Prefix is "-" ? "%2D" : AuditLog.Encode(rule.Prefix)]
                 ),
             ];
-            text.AppendJoin(
-                    ' ',
-                    [AuditLog.EncodeName(token.Name), RoleNames.Of(token.Role), token.Hash, .. rules.Skip(1)]
-                )
+            text.AppendJoin(' ', [EncodeName(token.Name), RoleNames.Of(token.Role), token.Hash, .. rules.Skip(1)])
                 .Append('\n');
         }
 
@@ -111,6 +115,12 @@ public static class ConfigurationText
 
         return text.ToString();
     }
+
+    // If such a line were a token, it would stay valid although the operator has commented it out.
+    private static bool BeginsLikeComment(string text) => text is [';', ..] or ['/', '/', ..];
+
+    private static string EncodeName(string name) =>
+        BeginsLikeComment(name) ? Uri.EscapeDataString(name) : AuditLog.EncodeName(name);
 
     // The value of a setting can have spaces, and the name of a token can have an equals sign.
     private static bool IsSetting(string[] fields) =>
@@ -141,10 +151,10 @@ public static class ConfigurationText
             throw new ConfigurationException("After the prefix, only pairs of read|write and a prefix may follow.");
         }
 
-        // These are the remains of sha256sum, a comment, quotes and a pattern.
+        // These are the remains of sha256sum, quotes and a pattern.
         ConfigurationException.ThrowIf(
-            encoded is "-" or ['#' or '"' or '\'' or '*', ..] or [.., '*'],
-            "A prefix has no quotes and no *, and no comment or - may follow the hash. If you mean that character, percent-encode it."
+            encoded is "-" or ['"' or '\'' or '*', ..] or [.., '*'],
+            "A prefix has no quotes and no *, and no - may follow the hash. If you mean that, percent-encode it."
         );
         string? prefix = null;
         bool isValid =
