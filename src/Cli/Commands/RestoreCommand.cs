@@ -140,14 +140,24 @@ internal sealed class RestoreCommand : CliCommand
         Terminal.Report($"reading {file} for {redis.Name}");
         string cluster = parsed.GetValue(_fromCluster) ?? (settings?.Cluster ?? new()).Id;
         await using Stream input = await FileNames.OpenInputAsync(Terminal, file, "the backup", cancellationToken);
-        node.Restore(input, cluster, reserve.RoomBytes, cancellationToken);
-        NodeAddresses started = await node.StartAsync(cancellationToken);
-        var options = new DiststoreClientOptions { Addresses = { new Uri(started.Url) }, Token = node.Token };
+        node.Restore(input, cluster, await ReadTimeAsync(redis), reserve.RoomBytes, cancellationToken);
+        NodeAddresses started = await node.StartAsync(await ReadTimeAsync(redis), cancellationToken);
+
+        // There is no other address to try, so one attempt may take all the time.
+        TimeSpan timeout = Shared.ClientOptionsOf(parsed).Timeout;
+        var options = new DiststoreClientOptions
+        {
+            Addresses = { new Uri(started.Url) },
+            Token = node.Token,
+            Timeout = timeout,
+            AttemptTimeout = timeout,
+        };
         using var backupHttp = new DiststoreClient(options);
-        RedisAddress backup = RedisAddress.Parse($"redis://{node.Token}@{started.Redis}", "backup");
+        RedisAddress backup = RedisAddress.Parse($"redis://{node.Token}@{started.Redis}", "temporary node");
+        backup = backup with { IsKnown = true };
         await using RedisClient backupRedis = await RedisClient.ConnectAsync(
             backup,
-            "backup",
+            "temporary node",
             options,
             cancellationToken
         );
@@ -191,6 +201,9 @@ internal sealed class RestoreCommand : CliCommand
         return await PrintAsync(parsed, counts, $"{counts.Restored}\t{counts.Deleted}", table);
     }
 
+    private static async Task<DateTimeOffset> ReadTimeAsync(RedisClient cluster) =>
+        DateTimeOffset.FromUnixTimeMilliseconds(await cluster.RepeatAsync(cluster.TimeAsync));
+
     private RedisAddress FindRedisPort(ParseResult parsed, ServerSettings? settings)
     {
         DiststoreClientOptions http = Shared.ClientOptionsOf(parsed);
@@ -213,7 +226,10 @@ internal sealed class RestoreCommand : CliCommand
             );
         }
 
-        return new RedisAddress(settings!.RedisHost, port, settings.HasCertificate, User: null, http.Token);
+        return new RedisAddress(settings!.RedisHost, port, settings.HasCertificate, User: null, http.Token)
+        {
+            IsKnown = true,
+        };
     }
 
     private string[] OperationArguments(ParseResult parsed)

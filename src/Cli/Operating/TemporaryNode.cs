@@ -4,6 +4,7 @@ using System.Text.Json;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Formats;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings.Sections;
 using Diststore.Storage;
@@ -50,10 +51,16 @@ internal sealed class TemporaryNode : IAsyncDisposable
     /// <summary>The node's access token.</summary>
     public string Token { get; } = RandomNumberGenerator.GetHexString(SecretLength);
 
-    /// <summary>Builds the node's store from a backup of the named cluster.</summary>
+    /// <summary>Builds the node's store from a backup of the named cluster, without the expired keys.</summary>
     /// <exception cref="CommandFailedException">The room is too small.</exception>
     /// <exception cref="StoreOpenException">The backup is damaged, or of another cluster.</exception>
-    public void Restore(Stream backup, string cluster, long roomBytes, CancellationToken cancellationToken)
+    public void Restore(
+        Stream backup,
+        string cluster,
+        DateTimeOffset now,
+        long roomBytes,
+        CancellationToken cancellationToken
+    )
     {
         var options = new RocksStoreOptions
         {
@@ -61,7 +68,6 @@ internal sealed class TemporaryNode : IAsyncDisposable
             ClusterId = new NodeClusterOptions().Id,
             TimeProvider = TimeProvider.System,
         };
-        DateTimeOffset now = TimeProvider.System.GetUtcNow();
         long neededBytes = 0;
         RocksStore.Restore(new BufferedStream(backup), options, cluster, Keeps);
         if (neededBytes > roomBytes)
@@ -89,8 +95,11 @@ internal sealed class TemporaryNode : IAsyncDisposable
         }
     }
 
-    /// <summary>Starts the node.</summary>
-    public async Task<NodeAddresses> StartAsync(CancellationToken cancellationToken)
+    /// <summary>
+    /// Starts the node. Its clock begins at the cluster's time <paramref name="now"/>, and so is never ahead of that.
+    /// Otherwise live keys could expire in this node, and <c>--replace</c> would delete them in the cluster.
+    /// </summary>
+    public async Task<NodeAddresses> StartAsync(DateTimeOffset now, CancellationToken cancellationToken)
     {
         string[] arguments =
         [
@@ -98,6 +107,7 @@ internal sealed class TemporaryNode : IAsyncDisposable
             "--data=data",
             "--name=backup",
             "--http-port=0",
+            $"--time={Rfc3339.Format(now)}",
             "--Diststore:Data:CacheBytes=32MiB",
             "--Diststore:LocalCache:MaxBytes=1MiB",
         ];

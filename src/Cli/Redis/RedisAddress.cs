@@ -8,6 +8,9 @@ internal sealed record RedisAddress(string Host, int Port, bool UsesTls, string?
     private const int DefaultPort = 6379;
     private const string SchemeEnd = "://";
 
+    /// <summary>True if the command has found this address itself, so that the user cannot have mistyped it.</summary>
+    public bool IsKnown { get; init; }
+
     /// <summary>Parses a URL. An error never quotes it, because it can have a password.</summary>
     /// <param name="url">The URL.</param>
     /// <param name="role">The server's name in errors: "source" or "target".</param>

@@ -73,7 +73,7 @@ internal sealed class RedisClient : IAsyncDisposable
     {
         string name = $"the {role} {address}";
         ConfigurationOptions configuration = Configure(address, options, subscribes);
-        ConnectionMultiplexer connection = await OpenAsync(name, configuration, cancellationToken);
+        ConnectionMultiplexer connection = await OpenAsync(name, configuration, address.IsKnown, cancellationToken);
         var server = new RedisClient(connection, name, cancellationToken);
         try
         {
@@ -347,7 +347,7 @@ internal sealed class RedisClient : IAsyncDisposable
             AllowAdmin = true,
             AbortOnConnectFail = true,
             ConnectRetry = 1,
-            ConnectTimeout = int.CreateSaturating(options.AttemptTimeout.TotalMilliseconds),
+            ConnectTimeout = timeout,
             AsyncTimeout = timeout,
             SyncTimeout = timeout,
             // Otherwise the rest of a value could arrive on a new connection, after a part of it was lost.
@@ -360,10 +360,12 @@ internal sealed class RedisClient : IAsyncDisposable
         };
     }
 
-    // Waits for a server that is busy with a script. Any other failure ends at once, as the address is probably wrong.
+    // Waits for a server that is busy with a script, or whose address is known. Any other failure ends at once, as the
+    // address is probably wrong.
     private static async Task<ConnectionMultiplexer> OpenAsync(
         string name,
         ConfigurationOptions configuration,
+        bool isAddressKnown,
         CancellationToken cancellationToken
     )
     {
@@ -378,14 +380,16 @@ internal sealed class RedisClient : IAsyncDisposable
             }
             catch (RedisConnectionException exception)
             {
-                if (!log.ToString().Contains("BUSY ", StringComparison.Ordinal))
+                bool isBusy = log.ToString().Contains("BUSY ", StringComparison.Ordinal);
+                if (!isBusy && FindLastingFailure(name, exception, isAddressKnown) is { } failure)
                 {
-                    throw ConnectFailure(name, exception);
+                    throw failure;
                 }
 
                 if (clock.ElapsedMilliseconds >= configuration.AsyncTimeout)
                 {
-                    string message = $"{name} is busy with a script; --timeout extends the wait";
+                    string state = isBusy ? "is busy with a script" : "does not answer";
+                    string message = $"{name} {state}; --timeout extends the wait";
                     throw new CommandFailedException(ExitCode.Unavailable, message, exception);
                 }
             }
@@ -394,7 +398,11 @@ internal sealed class RedisClient : IAsyncDisposable
         }
     }
 
-    private static CommandFailedException ConnectFailure(string name, RedisConnectionException exception)
+    private static CommandFailedException? FindLastingFailure(
+        string name,
+        RedisConnectionException exception,
+        bool isAddressKnown
+    )
     {
         if (Failures.IsTlsRefusal(exception))
         {
@@ -407,6 +415,11 @@ internal sealed class RedisClient : IAsyncDisposable
         {
             string message = $"{name} requires a valid password; put it into the address or into a password file";
             return new CommandFailedException(ExitCode.Refused, message, exception);
+        }
+
+        if (isAddressKnown)
+        {
+            return null;
         }
 
         return new CommandFailedException(

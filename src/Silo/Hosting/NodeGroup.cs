@@ -31,7 +31,7 @@ internal sealed class NodeGroup : IAsyncDisposable
                     store,
                     events,
                     clustering,
-                    new NodeHostFactory(settings, options.Configuration, console, loggers),
+                    new NodeHostFactory(settings, options.Configuration, console, loggers, options.StartTime),
                     loggers.CreateLogger<NodeSupervisor>(),
                     TimeProvider.System
                 );

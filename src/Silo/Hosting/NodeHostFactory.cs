@@ -30,7 +30,8 @@ internal sealed partial class NodeHostFactory(
     SiloSettings settings,
     IConfiguration configuration,
     ConsoleLog console,
-    ILoggerFactory loggers
+    ILoggerFactory loggers,
+    DateTimeOffset? startTime = null
 )
 {
     // The time limit of an orderly stop, in which the node finishes its HTTP requests, hands over its roles, and leaves
@@ -146,7 +147,12 @@ internal sealed partial class NodeHostFactory(
             Down = () => clustering.Roster.Down,
             IsCacheOnly = clustering.Roster.IsCacheOnly,
         };
-        silo.AddDiststoreGrains(settings.ToNodeSettings(), hostServices, (int)settings.Limits.MaxValueBytes.Bytes);
+        silo.AddDiststoreGrains(
+            settings.ToNodeSettings(),
+            hostServices,
+            (int)settings.Limits.MaxValueBytes.Bytes,
+            startTime
+        );
         if (Telemetry.IsExported)
         {
             silo.AddRequestTracing();

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Diststore.Server.Formats;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
 
@@ -9,11 +10,13 @@ namespace Diststore.Silo.Settings;
 /// <param name="Configuration">The configuration for logging.</param>
 /// <param name="Offline">The operation to run instead of the nodes, or <see langword="null"/>.</param>
 /// <param name="Warning">A warning about exposed secrets, or <see langword="null"/>.</param>
+/// <param name="StartTime">The first time of the node's clock; <see langword="null"/> for this machine's.</param>
 internal sealed record StartupOptions(
     IReadOnlyList<SiloSettings> Nodes,
     IConfiguration Configuration,
     OfflineRequest? Offline,
-    string? Warning
+    string? Warning,
+    DateTimeOffset? StartTime
 )
 {
     /// <summary>
@@ -76,6 +79,7 @@ internal sealed class SiloCommand : DaemonCommand
     private readonly Option<string> _nodesOption;
     private readonly Option<bool> _dryRunOption;
     private readonly Option<string> _fromClusterOption;
+    private readonly Option<string> _timeOption;
     private readonly Dictionary<OfflineAction, Option> _operationOptions;
 
     public SiloCommand()
@@ -121,6 +125,8 @@ internal sealed class SiloCommand : DaemonCommand
         );
         _fromClusterOption = AddOption("--from-cluster", "NAME", "With --restore: accept a backup of this cluster.");
         ExitWithInputOption = AddFlag("--exit-with-input", "Exit at once when standard input ends.");
+        _timeOption = AddOption("--time", "TIME", "Begin the clock at this time, for 'diststore restore --match'.");
+        _timeOption.Hidden = true;
     }
 
     /// <summary>The option that ends this process with its parent, even if that is killed.</summary>
@@ -141,7 +147,7 @@ internal sealed class SiloCommand : DaemonCommand
             );
         }
 
-        return new StartupOptions(nodes, configuration, offline, WarningOf(parsed, nodes[0]));
+        return new StartupOptions(nodes, configuration, offline, WarningOf(parsed, nodes[0]), ReadStartTime(parsed));
     }
 
     private static bool ChangesData(OfflineRequest? request) =>
@@ -155,6 +161,16 @@ internal sealed class SiloCommand : DaemonCommand
         }
 
         return count;
+    }
+
+    private DateTimeOffset? ReadStartTime(ParseResult parsed)
+    {
+        if (parsed.GetValue(_timeOption) is not { } text)
+        {
+            return null;
+        }
+
+        return Rfc3339.Parse(text) ?? throw new ConfigurationException("--time takes a time as in RFC 3339.");
     }
 
     private OfflineRequest? ReadRequest(ParseResult parsed)

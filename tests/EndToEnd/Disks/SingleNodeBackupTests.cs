@@ -92,6 +92,52 @@ public sealed class SingleNodeBackupTests(ITestOutputHelper output) : IDisposabl
         Assert.Equal("[jobs:lost]", await redis.AskAsync("KEYS jobs:*"));
     }
 
+    [SkippableTheory]
+    [InlineData(2)]
+    [InlineData(-2)]
+    public async Task A_restore_on_a_machine_with_a_wrong_clock_goes_by_the_time_of_the_cluster(int hoursAhead)
+    {
+        Skip.IfNot(FakeClock.Missing is null, FakeClock.Missing);
+        using SiloProcess node = await StartAsync(_folder["data"]);
+        using Wire redis = await Wire.ConnectAsync(_ports[3]);
+        await redis.SendAsync("SET session:live old EX 1800", "SET session:lost old EX 1800");
+        await RunAsync(0, "diststore backup a.backup && diststore delete session:lost");
+        string expiry = await redis.AskAsync("PEXPIRETIME session:live");
+        await WriteBackupAsync("ended.backup", DateTimeOffset.UtcNow.AddHours(-1), sessionCount: 1);
+        string restore = $"{string.Join(' ', FakeClock.OffByHours(hoursAhead))} diststore restore {Match} 'session:*'";
+
+        Assert.EndsWith("2\t0", await RunAsync(0, $"{restore} a.backup --replace --yes"), StringComparison.Ordinal);
+        Assert.Equal("[old old]", await redis.AskAsync("MGET session:live session:lost"));
+        Assert.Equal(expiry, await redis.AskAsync("PEXPIRETIME session:live"));
+        Assert.Contains("no key of the backup", await RunAsync(1, $"{restore} ended.backup --yes"));
+    }
+
+    [Fact]
+    public async Task A_restore_waits_for_its_temporary_node_until_the_timeout()
+    {
+        using SiloProcess node = await StartAsync(_folder["data"]);
+        await node.Http.PutUntilDoneAsync("key", "1");
+
+        // The time matters: as on a busy machine, the node stands still for longer than one attempt of a client.
+        await File.WriteAllTextAsync(
+            _folder["slow"],
+            $$"""
+            #!/bin/bash
+            exec {{Programs.Launcher(Programs.Silo)}} "$@" > >(while read -r line; do
+                case $line in '{"url":'*) kill -STOP $$; echo "$line"; sleep 8; kill -CONT $$ 2>/dev/null;; esac
+            done)
+            """
+        );
+        await RunAsync(0, "chmod +x slow && diststore backup a.backup && diststore delete key");
+        string restore = $"DISTSTORED=$PWD/slow diststore restore a.backup {Match} key --yes";
+
+        Assert.EndsWith("1\t0", await RunAsync(0, $"{restore} --timeout 2m"), StringComparison.Ordinal);
+        Assert.Matches(
+            @"the temporary node \S+ does not answer; --timeout extends the wait$",
+            await RunAsync(3, $"{restore} --timeout 4s")
+        );
+    }
+
     [SkippableFact]
     public async Task Expired_sessions_take_no_room_and_live_ones_no_more_than_the_command_asks_for()
     {
@@ -123,15 +169,15 @@ public sealed class SingleNodeBackupTests(ITestOutputHelper output) : IDisposabl
         return sizes.Split('\n').Max(static line => long.Parse(line.Split('\t')[0], CultureInfo.InvariantCulture));
     }
 
-    // Writes a backup of the key "lost" and of 300,000 sessions.
-    private async Task WriteBackupAsync(string name, DateTimeOffset sessionsEnd)
+    // Writes a backup of the key "lost" and of sessions.
+    private async Task WriteBackupAsync(string name, DateTimeOffset sessionsEnd, int sessionCount = 300_000)
     {
         var random = new Random(1);
         Entry[] entries =
         [
             new("lost", [1], null, new LogPosition(1, 1)),
             .. Enumerable
-                .Range(2, 300_000)
+                .Range(2, sessionCount)
                 .Select(n => new Entry($"session:{random.GetHexString(64)}", [1], null, new(1, n), sessionsEnd)),
         ];
         var options = new RocksStoreOptions

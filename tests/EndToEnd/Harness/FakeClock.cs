@@ -20,6 +20,7 @@ internal static class FakeClock
             $"LD_PRELOAD={Library}",
             $"FAKETIME={hours:+0;-0}h",
             "FAKETIME_DONT_FAKE_MONOTONIC=1",
+            "FAKETIME_FORCE_MONOTONIC_FIX=0", // otherwise idle threads spin, and starve the program
             "DONT_FAKE_MONOTONIC=1",
         ];
 }
