@@ -12,6 +12,7 @@ internal sealed class ImportCommand : ClusterCommand
     private const int MaxConnections = 64;
     private const int DefaultConnections = 16;
     private const int MaxErrorsShown = 20;
+    private const double DryRunTimeoutSeconds = 2;
 
     private readonly Argument<string?> _file = new("file")
     {
@@ -22,7 +23,7 @@ internal sealed class ImportCommand : ClusterCommand
 
     private readonly Option<bool> _dryRun = new("--dry-run")
     {
-        Description = "Only check each line, without the cluster. With --to, only report what an import would do.",
+        Description = "Only check each line, which needs no cluster. With --to, only report what an import would do.",
     };
     private readonly Option<int> _connections = new("--connections")
     {
@@ -206,17 +207,24 @@ internal sealed class ImportCommand : ClusterCommand
 
     private async Task<int> CheckAsync(Stream stream, ParseResult parsed, CancellationToken cancellationToken)
     {
+        using DiststoreClient client = Shared.CreateClient(parsed, DryRunTimeoutSeconds);
         var lines = new FileLines(stream);
         long valid = 0;
         long expired = 0;
         long invalid = 0;
+        DateTimeOffset? now = null;
         while (await lines.ReadAsync(cancellationToken) is { } line)
         {
             try
             {
                 // The entry is null for a blank line.
                 FileEntry? entry = Import.Parse(line, lines.LineNumber);
-                if (entry?.ExpiresAt <= TimeProvider.System.GetUtcNow())
+                if (entry?.ExpiresAt is not null)
+                {
+                    now ??= await ReadTimeForDryRunAsync(client, cancellationToken);
+                }
+
+                if (entry?.ExpiresAt <= now)
                 {
                     expired++;
                 }
@@ -242,6 +250,24 @@ internal sealed class ImportCommand : ClusterCommand
 
         await PrintCountsAsync(parsed, valid, expired);
         return invalid == 0 ? ExitCode.Success : ExitCode.Usage;
+    }
+
+    // Files are also checked on machines that reach no cluster.
+    private async Task<DateTimeOffset> ReadTimeForDryRunAsync(
+        DiststoreClient client,
+        CancellationToken cancellationToken
+    )
+    {
+        try
+        {
+            return await client.Cluster.GetTimeAsync(cancellationToken);
+        }
+        catch (DiststoreException exception)
+        {
+            string reason = Failures.MessageOf(exception);
+            Terminal.Report($"counting expired entries by this machine's clock, for lack of the cluster's: {reason}");
+            return TimeProvider.System.GetUtcNow();
+        }
     }
 
     private Task<int> PrintCountsAsync(ParseResult parsed, long keys, long expired)

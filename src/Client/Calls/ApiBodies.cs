@@ -12,6 +12,8 @@ internal sealed record CountResponse(long Count, long Bytes, string? Next = null
 
 internal sealed record DatabasesResponse(long SizeBytes);
 
+internal sealed record TimeResponse(DateTimeOffset Time);
+
 // More is true if keys with the prefix may remain, so that the request must be repeated.
 internal sealed record DeleteResponse(long Deleted, bool More = false);
 

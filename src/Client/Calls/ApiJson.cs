@@ -20,6 +20,7 @@ namespace Diststore.Client;
 [JsonSerializable(typeof(ConfigurationChangeResponse))]
 [JsonSerializable(typeof(CountResponse))]
 [JsonSerializable(typeof(DatabasesResponse))]
+[JsonSerializable(typeof(TimeResponse))]
 [JsonSerializable(typeof(DeleteResponse))]
 [JsonSerializable(typeof(ElementsResponse))]
 [JsonSerializable(typeof(EventsResponse))]

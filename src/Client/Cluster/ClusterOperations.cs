@@ -118,16 +118,17 @@ public class ClusterOperations
         );
     }
 
-    /// <summary>Returns the time of a server, in whole seconds, for the command-line program.</summary>
-    internal Task<DateTimeOffset> GetTimeAsync(CancellationToken cancellationToken) =>
-        _runner.RunAsync<DateTimeOffset>(
-            new Call("time", HttpMethod.Get, "/health/ready", RetryCondition.Always),
-            static (response, _) =>
-                response.Status == 200
-                    ? new(DateTimeOffset.Parse(response.Header("Date") ?? "", CultureInfo.InvariantCulture))
-                    : null,
+    /// <summary>Returns the cluster's time, by which entries expire, for the command-line program.</summary>
+    internal Task<DateTimeOffset> GetTimeAsync(CancellationToken cancellationToken)
+    {
+        var call = new Call("time", HttpMethod.Get, "/v1/time", RetryCondition.Always);
+        return _runner.RunJsonAsync(
+            call,
+            ApiJson.Default.TimeResponse,
+            static (body, _) => body.Time,
             cancellationToken
         );
+    }
 
     /// <summary>Returns the size of all keys and values, for the command-line program.</summary>
     internal Task<long> GetDataBytesAsync(CancellationToken cancellationToken)

@@ -13,7 +13,7 @@ import { KeysPage } from './keys.js';
 import { NodeLink } from './nodes.js';
 import { OperatePage } from './operate.js';
 import { Overview } from './overview.js';
-import { rules, unknownSince } from './present.js';
+import { rules, unknownSince, useClusterTime } from './present.js';
 
 const views = [
   ['', 'Overview', Overview],
@@ -32,6 +32,7 @@ function App() {
   const { value: cluster, error } = state;
   const { value: stats } = useFeed('/v1/activity', 1_000);
   const { last: access } = useFeed('/v1/access', 30_000);
+  useClusterTime();
   const [path, query = ''] = location.hash.replace(/^#\/?/, '').split(/\?(.*)/s); // splits only at the first "?"
   const [isTokenFormOpen, setTokenFormOpen] = useState(false);
   const [name, title, View] = views.find(([name]) => name === path) ?? views[0];

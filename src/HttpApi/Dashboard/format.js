@@ -69,14 +69,26 @@ export function duration(seconds) {
 }
 
 let serverAheadMs = 0;
+let hasClusterTime = false;
 
-/** Notes how far the node's clock is ahead of the browser's, by the header `Date` of a response. */
-export function setClock(date) {
-  const difference = new Date(date) - Date.now();
-  if (date && Math.abs(difference - serverAheadMs) > 2_000) serverAheadMs = difference;
+/** @param {string} time */
+function adjustClock(time) {
+  const difference = new Date(time).getTime() - Date.now();
+  if (Math.abs(difference - serverAheadMs) > 2_000) serverAheadMs = difference;
 }
 
-/** The present time by the clock of the node. All times of the page come from that clock, in the browser's zone. */
+/** Follows the header `Date` of a response, until a primary has answered. @param {string | null} date */
+export function setClock(date) {
+  if (date && !hasClusterTime) adjustClock(date);
+}
+
+/** Follows the cluster's time, by which keys expire. The server's own clock can be wrong. @param {string} time */
+export function setClusterTime(time) {
+  hasClusterTime = true;
+  adjustClock(time);
+}
+
+/** The cluster's present time. All times of the page come from that clock, in the browser's zone. */
 export const now = () => Date.now() + serverAheadMs;
 
 export const secondsSince = time => Math.max(0, (now() - new Date(time)) / 1000);

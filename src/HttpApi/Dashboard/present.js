@@ -4,7 +4,7 @@
 import { html } from './vendor.js';
 import { ApiError, getJson, writesDone } from './api.js';
 import { feedOf, useFeed } from './feeds.js';
-import { moment, sentence } from './format.js';
+import { moment, sentence, setClusterTime } from './format.js';
 
 /** @typedef {{key: string, version: string, size: number, contentType: string, expiresAt: string | null}} Header */
 
@@ -62,6 +62,12 @@ export async function askPrimary(path) {
 export async function listKeys(query) {
   if (isNew()) return { keys: [], next: null, id: '0' };
   return askPrimary(`/v1/kv?${new URLSearchParams({ ...query, consistency: 'strong' })}`);
+}
+
+/** Keeps the clock of the page with the cluster's time. */
+export function useClusterTime() {
+  const hasMasters = feedOf('/v1/cluster').last?.masters;
+  useFeed(hasMasters ? 'time' : null, 10_000, async () => setClusterTime((await askPrimary('/v1/time')).time));
 }
 
 /** The number of keys in each database, and the size of the data. */

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using System.Text.Json;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
@@ -8,19 +9,24 @@ using Diststore.HttpApi.Authorization;
 using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
+using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
 using Diststore.Server.Calls;
+using Diststore.Server.Formats;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Endpoints;
 
 /// <summary>
-/// <c>GET /v1/elements/{key}</c>, <c>/v1/queues</c> and <c>/v1/databases</c>: the data of Redis clients.
+/// <c>GET /v1/elements/{key}</c>, <c>/v1/queues</c> and <c>/v1/databases</c>: the data of Redis clients. Also
+/// <c>/v1/time</c>, which is the command TIME.
 /// </summary>
 internal sealed class RedisRoutes(ClusterCalls cluster)
 {
     private const int DefaultLimit = 100;
+
+    private static readonly ClientCommand TimeQuery = new(["TIME"u8.ToArray()], Keys: [], CommandFlags.ReadAtPrimary);
 
     public async Task ShowElementsAsync(HttpContext context, RequestTarget target)
     {
@@ -92,6 +98,28 @@ internal sealed class RedisRoutes(ClusterCalls cluster)
             totals.MaxBytes > 0 ? totals.MaxBytes : null
         );
         await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, JsonText.Serialize(response), page.Node);
+    }
+
+    public async Task ShowTimeAsync(HttpContext context, RequestTarget target)
+    {
+        if (!target.HasNoParameters(out string? problem))
+        {
+            await Problems.WriteBadRequestAsync(context, problem);
+            return;
+        }
+
+        if (await QueryAsync(context, TimeQuery) is not { } reply)
+        {
+            return;
+        }
+
+        // The reply has an array's header, the seconds and the microseconds. A line with its length precedes each.
+        string[] lines = Encoding.ASCII.GetString(reply).Split("\r\n");
+        DateTimeOffset time = DateTimeOffset
+            .FromUnixTimeSeconds(long.Parse(lines[2], CultureInfo.InvariantCulture))
+            .AddMicroseconds(long.Parse(lines[4], CultureInfo.InvariantCulture));
+        byte[] body = JsonText.Serialize(new TimeResponse(Rfc3339.Format(time)));
+        await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body);
     }
 
     private async Task<byte[]?> QueryQueuesAsync(HttpContext context, RequestTarget target)

@@ -70,6 +70,7 @@ internal static class Routes
         RouteGroupBuilder noKeys = reads.MapGroup("").WithKeys(KeySource.None);
         noKeys.MapMethods("/v1/cluster", GetOrHead, Create<ServiceRoutes>(reads).ClusterAsync);
         noKeys.MapMethods("/v1/access", GetOrHead, ServiceRoutes.AccessAsync);
+        noKeys.MapMethods("/v1/time", GetOrHead, redis.ShowTimeAsync);
 
         // The next routes describe the whole cluster. They have no WithKeys, so an access token that is limited to a
         // key prefix cannot use them.

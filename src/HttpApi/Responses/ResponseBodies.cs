@@ -18,6 +18,7 @@ namespace Diststore.HttpApi.Responses;
 [JsonSerializable(typeof(ConfigurationResponse))]
 [JsonSerializable(typeof(CountResponse))]
 [JsonSerializable(typeof(DatabasesResponse))]
+[JsonSerializable(typeof(TimeResponse))]
 [JsonSerializable(typeof(DeleteResponse))]
 [JsonSerializable(typeof(EventList))]
 [JsonSerializable(typeof(HotKeysResponse))]
@@ -45,6 +46,8 @@ internal sealed record ConfigurationChangeResponse(string[] Changes, bool MayRev
 internal sealed record CountResponse(long Count, long Bytes, string? Next);
 
 internal sealed record DatabasesResponse(long[] Keys, long SizeBytes, long? MaxBytes);
+
+internal sealed record TimeResponse(string Time);
 
 internal sealed record DeleteResponse(long Deleted, bool More);
 

@@ -4,7 +4,6 @@ using Diststore.Cli.Setup;
 using Diststore.Core.Model.Entries;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
-using Microsoft.AspNetCore.Builder;
 
 namespace Diststore.Client.Tests.Cli;
 
@@ -122,27 +121,6 @@ public sealed class TypedInputTests : IAsyncLifetime
         Assert.Equal(code, run.Code);
         Assert.Contains(says, run.Error);
         Assert.Equal(code == 0, _server.Store.Replicated.ContainsKey("a"));
-    }
-
-    [Fact]
-    public async Task An_import_skips_entries_by_the_clock_of_the_server()
-    {
-        DateTimeOffset now = DateTimeOffset.UtcNow.AddHours(-2);
-        await using TestServer behind = await TestServer.StartAsync(addRoutes: app =>
-            app.Use(
-                (context, next) =>
-                {
-                    context.Response.Headers.Date = $"{now:R}";
-                    return next(context);
-                }
-            )
-        );
-        string lines = $$"""
-            {"key":"live","text":"","expiresAt":"{{now.AddHours(1):O}}"}
-            {"key":"expired","text":"","expiresAt":"{{now.AddHours(-1):O}}"}
-            """;
-        CliRun run = await CliRun.WithInputAsync(behind, Encoding.UTF8.GetBytes(lines), "import");
-        Assert.Equal(("1\t1\n", ""), (run.Output, run.Error));
     }
 
     [SkippableFact, Trait("Category", "long")]

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Text;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Cluster.Replication.Primary.Writes;
@@ -12,6 +13,7 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
+using Diststore.Redis.Commands;
 
 namespace Diststore.Tests.Common.Http;
 
@@ -187,6 +189,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
 
         byte[] reply = request.Commands.FirstOrDefault() switch
         {
+            ClientCommand => ReplyToTime(), // no route sends another one
             ReadHistory => """{"now":"2026-01-01T00:00:00Z","keys":[],"next":null}"""u8.ToArray(),
             _ => request.ListKeys() is [] ? """{"queues":[]}"""u8.ToArray() : [],
         };
@@ -244,6 +247,9 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
         pending.AnswerAsEvaluated(View, new CommittedPosition(Guid.Empty, _sequence));
         return (await pending.Reply).Result with { Node = Name };
     }
+
+    private static byte[] ReplyToTime() =>
+        Encoding.ASCII.GetBytes($"*2\r\n$10\r\n{TimeProvider.System.GetUtcNow().ToUnixTimeSeconds()}\r\n$1\r\n0\r\n");
 
     private void Take(Entry entry)
     {

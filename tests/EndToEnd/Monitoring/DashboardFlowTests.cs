@@ -15,6 +15,7 @@ public sealed class DashboardFlowTests(DashboardTests.Machine machine)
     public Task An_edit_changes_only_what_the_user_changed() =>
         RunAsync(
             The_expiry_runs_on_and_stays,
+            The_expiry_ignores_a_wrong_clock_of_the_server,
             A_new_key_is_in_the_chosen_database,
             A_conflict_keeps_my_line_ends_and_their_expiry,
             A_draft_stays_while_the_user_is_elsewhere,
@@ -52,6 +53,23 @@ public sealed class DashboardFlowTests(DashboardTests.Machine machine)
         await Dashboard.GoneAsync(ui.Page.GetByText(first));
         await SaveAsync(ui);
         Assert.Equal(("new", expiry), (await ReadAsync("edit/session"), await ExpiryAsync("edit/session")));
+    }
+
+    private async Task The_expiry_ignores_a_wrong_clock_of_the_server(Dashboard ui)
+    {
+        await PutAsync("edit/clock?ttl=18000", "1");
+        Dashboard tab = await ui.NewTabAsync();
+        await tab.Page.RouteAsync("**/v1/**", static async route =>
+        {
+            IAPIResponse response = await route.FetchAsync();
+            Dictionary<string, string> headers = response.Headers;
+            headers["date"] = $"{DateTimeOffset.UtcNow.AddHours(2):R}";
+            await route.FulfillAsync(new() { Response = response, Headers = headers });
+        });
+        await tab.GoAsync("keys?prefix=edit/clock");
+        await tab.SeeAsync("expires in 5 h");
+        await tab.Page.UnrouteAllAsync(new() { Behavior = UnrouteBehavior.IgnoreErrors });
+        await tab.Page.CloseAsync();
     }
 
     private async Task A_new_key_is_in_the_chosen_database(Dashboard ui)
