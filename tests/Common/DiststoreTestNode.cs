@@ -55,7 +55,13 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     )
     {
         var services = new HostServices { Commands = new CommandEngine() };
-        return StartAsync(new NodeSettings { Name = Name }, configure: null, time ?? AwakeTime.Clock, cancellationToken, services);
+        return StartAsync(
+            new NodeSettings { Name = Name },
+            configure: null,
+            time ?? AwakeTime.Clock,
+            cancellationToken,
+            services
+        );
     }
 
     /// <summary>Starts a node that also has a Redis port.</summary>

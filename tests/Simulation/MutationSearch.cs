@@ -36,6 +36,7 @@ internal static class MutationSearch
     // The same for WitnessScenarios.
     private static readonly Dictionary<string, string> ScenariosOfWitness = new()
     {
+        ["WitnessDroppedEarly"] = "WitnessRestarts",
         ["WitnessIgnoredByLearner"] = "DiskLostDuringReturn",
         ["WitnessKeepsOldLog"] = "DiskLostDuringRestart",
         ["WitnessLeaseNotAwaited"] = "PrimaryIsCutOff",
@@ -105,7 +106,9 @@ internal static class MutationSearch
         {
             _ when SickScenarios.TryGetValue(name, out string? sick) => () => SickMasters.Run(sick, seed),
             _ when ScenariosOfWitness.TryGetValue(name, out string? story) => () => WitnessScenarios.Run(story, seed),
-            "WitnessRecoveryInOneView" or "WitnessSkippedAtTakeover" => () => WitnessTests.RunLosingDisks(seed),
+            "WitnessRecoveryInOneView" or "WitnessSkippedAtTakeover" or "WritesOnOneDisk" => () =>
+                WitnessTests.RunLosingDisks(seed),
+            "OpenTimeIsGuessed" => () => ClockTests.RunPowerCuts(seed),
             "KeepLatePage" or "HistorySkipsExpiry" => () => ConfigurationTests.Run(seed),
             "LeaseNotAwaited" => () => new SimCluster(seed).RunReplacingPrimaryWithReadLease(),
             "WaitersSurviveRole" => () => new SimCluster(seed).RunRejoiningWithWaitingWrite(),

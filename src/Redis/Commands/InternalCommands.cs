@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Entries;
 using Diststore.Redis.Commands.Collections;
 
 namespace Diststore.Redis.Commands;

@@ -2,7 +2,6 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Writes;
 using Diststore.Redis.Resp;
 using Diststore.Server.Calls;

@@ -1,14 +1,9 @@
-using System.Text;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Reads;
 using Diststore.Redis.Commands;
-using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.RedisApi.Handlers;
 

@@ -7,7 +7,6 @@ using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis;
-using Diststore.Redis.Commands;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.PubSub;
 using Diststore.Server.Calls;

@@ -4,7 +4,6 @@ using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Keys;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;

@@ -162,6 +162,35 @@ public sealed class ClockTests
         AssertExpiresInTime("session", _storedAt);
     }
 
+    [Theory]
+    [MemberData(nameof(ProtocolTests.SeedRanges), MemberType = typeof(ProtocolTests))]
+    public static void No_key_expires_early_if_machines_start_at_different_times(int from, int to) =>
+        Seeds.Run(from, to, RunPowerCuts);
+
+    /// <summary>Cuts the power under load. <see cref="SimTime"/> gives one machine a wrong clock, and checks the time.</summary>
+    internal static void RunPowerCuts(int seed)
+    {
+        var random = new Random(seed);
+        var cluster = new SimCluster(seed, new SimOptions { Nodes = 3 + (seed % 3) });
+        cluster.Clients.Start(0);
+        for (int cut = 0; cut < 3; cut++)
+        {
+            cluster.RunFor(TimeSpan.FromSeconds(5));
+            foreach (SimNode node in cluster.Nodes)
+            {
+                cluster.Kill(node, TimeSpan.FromSeconds(random.Next(2) == 0 ? 5 : 20));
+            }
+
+            cluster.RunFor(TimeSpan.FromSeconds(20));
+        }
+
+        cluster.RunFor(SettlingTime);
+        cluster.Require(
+            cluster.Elapsed.Ticks - cluster.Clients.LastAcknowledgedAt < TimeSpan.TicksPerSecond,
+            "no write succeeds"
+        );
+    }
+
     private void AssertExpiresInTime(string key, TimeSpan storedAt)
     {
         TimeSpan margin = TimeSpan.FromSeconds(2); // for the drift of the monotonic clocks

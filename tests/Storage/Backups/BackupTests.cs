@@ -64,10 +64,10 @@ public sealed class BackupTests : IDisposable
             state with
             {
                 View = null,
- AppliedAt = null,
- LocalOnlyEntries = 0,
- LocalBytes = 0,
- Epochs = restored.State.Epochs,
+                AppliedAt = null,
+                LocalOnlyEntries = 0,
+                LocalBytes = 0,
+                Epochs = restored.State.Epochs,
                 Timeline = restored.State.Timeline,
                 HighestEpoch = restored.State.HighestEpoch,
                 ClusterIdentity = restored.State.ClusterIdentity,

@@ -26,7 +26,7 @@ public sealed partial class PendingFlushes
 
     /// <summary>Reads the state of the task; null stands for no task.</summary>
     public static PendingFlushes Decode(byte[]? state) =>
-        state is null ? None : new(JsonSerializer.Deserialize(state, Json.Default.PrefixDeletionArray)!);
+        state is null ? None : new(JsonSerializer.Deserialize(state, FlushJson.Default.PrefixDeletionArray)!);
 
     /// <summary>Adds a flush of all that was written before now, and returns its sequence. No rollback may follow.</summary>
     public static long Add(PrefixDeletion flush, KeySpace keys)
@@ -95,11 +95,11 @@ public sealed partial class PendingFlushes
     private static PrefixDeletion[] Load(KeySpace keys) => Decode(keys.StateOf(Key, needsValue: true).Value)._flushes;
 
     private static byte[] Encode(PrefixDeletion[] flushes) =>
-        JsonSerializer.SerializeToUtf8Bytes(flushes, Json.Default.PrefixDeletionArray);
+        JsonSerializer.SerializeToUtf8Bytes(flushes, FlushJson.Default.PrefixDeletionArray);
 
     [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
     [JsonSerializable(typeof(PrefixDeletion[]))]
-    private sealed partial class Json : JsonSerializerContext;
+    private sealed partial class FlushJson : JsonSerializerContext;
 }
 
 /// <summary>

@@ -199,18 +199,7 @@ internal sealed class BatchEvaluator(
             builder.Evaluate(commands, new PipelineEvaluator(keys, context, hasTimeLimit: false));
         }
 
-        bool hasOtherPrefixes = keys.HistoryKeys != _coveredKeys && !builder.IsEmpty;
-        if (builder.Replacements.Count > 0 || hasOtherPrefixes || hasTimeJumped)
-        {
-            var history = new HistoryRecorder(builder, keys, historyShare.RoomIn(builder.Bytes));
-            await PipelineEvaluator.RunOnAsync(
-                context.Services.CommandThread,
-                context,
-                keys,
-                _ => history.Record(hasTimeJumped),
-                handover.RunAsync
-            );
-        }
+        await RecordHistoryAsync(builder, keys, hasTimeJumped);
         return new EvaluatedBatch(
             view,
             logEnd,
@@ -218,6 +207,24 @@ internal sealed class BatchEvaluator(
             keys,
             context.TimeSince(beganAt),
             needsCommandThread
+        );
+    }
+
+    private Task RecordHistoryAsync(BatchBuilder builder, KeySpace keys, bool hasTimeJumped)
+    {
+        bool hasOtherPrefixes = keys.HistoryKeys != _coveredKeys && !builder.IsEmpty;
+        if (builder.Replacements.Count == 0 && !hasOtherPrefixes && !hasTimeJumped)
+        {
+            return Task.CompletedTask;
+        }
+
+        var history = new HistoryRecorder(builder, keys, historyShare.RoomIn(builder.Bytes));
+        return PipelineEvaluator.RunOnAsync(
+            context.Services.CommandThread,
+            context,
+            keys,
+            _ => history.Record(hasTimeJumped),
+            handover.RunAsync
         );
     }
 }
