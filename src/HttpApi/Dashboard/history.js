@@ -13,7 +13,7 @@ import { askPrimary, isNew, mayWrite, obstacleTo, Unknown } from './present.js';
 
 /**
  * @typedef {import('./entry.js').Entry} Entry
- * @typedef {{version: string, contentType: string, size: number, value: string | null}} Former
+ * @typedef {{version: string, contentType: string, size: number, kept: boolean, value?: string}} Former
  * @typedef {{time: string, token: string | null, version: string, deleted: boolean, former: Former | null}} Change
  */
 
@@ -80,15 +80,20 @@ export function History({ place, name, entry }) {
     </section>`;
 }
 
-/** @param {Former} former */
-// A history lacks the long values.
+/**
+ * Reads one former value, because a history lacks the long ones.
+ * @param {string} name
+ * @param {string} version
+ * @returns {Promise<Former>}
+ */
 async function readFormer(name, version) {
   const { keys } = await askPrimary(`/v1/history/${encodeURIComponent(name)}?version=${version}`);
   const former = keys[0]?.records[0]?.former;
-  if (former?.value === undefined) throw new ApiError(404, null, 'that value has just left the history');
+  if (former?.value === undefined) throw new ApiError(404, '', 'that value has just left the history');
   return former;
 }
 
+/** @param {Former} former */
 const dataOf = former => Uint8Array.from(atob(former.value ?? ''), character => character.charCodeAt(0));
 
 /** Returns '' for an absent key, and null if the value is no text or was not kept. @param {Former | null} former */
