@@ -14,7 +14,7 @@ namespace Diststore.Contracts;
 /// occurs twice is written only once. In a sync with thousands of entries per page, this tracking would dominate the
 /// cost.
 /// <para>
-/// Format: the entry's version (epoch and sequence), flags (1: tombstone, 2: expires), UTC ticks
+/// Format: the entry's version (epoch and sequence), flags (1: tombstone, 2: expires, 4: patch), UTC ticks
 /// of the expiry, format, key, value. Numbers are little-endian. A string is written as its length, followed by its
 /// UTF-8 bytes.
 /// </para>
@@ -28,6 +28,7 @@ public sealed class EntryCodec : IFieldCodec<Entry>
 {
     private const byte TombstoneFlag = 1;
     private const byte ExpiresFlag = 2;
+    private const byte PatchFlag = 4;
     private const int FixedBytes = (2 * sizeof(long)) + 1 + (2 * sizeof(int)); // version, flags, two lengths
 
     /// <inheritdoc/>
@@ -46,19 +47,31 @@ public sealed class EntryCodec : IFieldCodec<Entry>
             return;
         }
 
-        ReferenceCodec.MarkValueField(writer.Session);
-        writer.WriteFieldHeader(fieldIdDelta, expectedType, typeof(Entry), WireType.LengthPrefixed);
-        // Orleans' interface calls the entry `value`, so `value.Value` is the entry's value.
-        int keyBytes = Encoding.UTF8.GetByteCount(value.Key);
-        byte[] format = value.Format.Encode();
-        int expiryFieldBytes = value.ExpiresAt is null ? 0 : sizeof(long);
-        int valueBytes = value.Value?.Length ?? 0;
-        writer.WriteVarUInt32((uint)(FixedBytes + expiryFieldBytes + format.Length + keyBytes + valueBytes));
+        Write(ref writer, fieldIdDelta, expectedType, typeof(Entry), value);
+    }
 
-        writer.WriteInt64(value.Version.Epoch);
-        writer.WriteInt64(value.Version.Sequence);
-        writer.WriteByte(FlagsOf(value));
-        if (value.ExpiresAt is { } expiresAt)
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    internal static void Write<TBufferWriter>(
+        ref Writer<TBufferWriter> writer,
+        uint fieldIdDelta,
+        Type? expectedType,
+        Type actualType,
+        LoggedEntry entry
+    )
+        where TBufferWriter : IBufferWriter<byte>
+    {
+        ReferenceCodec.MarkValueField(writer.Session);
+        writer.WriteFieldHeader(fieldIdDelta, expectedType, actualType, WireType.LengthPrefixed);
+        int keyBytes = Encoding.UTF8.GetByteCount(entry.Key);
+        byte[] format = entry.Format.Encode();
+        int expiryFieldBytes = entry.ExpiresAt is null ? 0 : sizeof(long);
+        int contentBytes = entry.Content?.Length ?? 0;
+        writer.WriteVarUInt32((uint)(FixedBytes + expiryFieldBytes + format.Length + keyBytes + contentBytes));
+
+        writer.WriteInt64(entry.Version.Epoch);
+        writer.WriteInt64(entry.Version.Sequence);
+        writer.WriteByte(FlagsOf(entry));
+        if (entry.ExpiresAt is { } expiresAt)
         {
             writer.WriteInt64(expiresAt.UtcTicks);
         }
@@ -66,16 +79,16 @@ public sealed class EntryCodec : IFieldCodec<Entry>
         writer.WriteInt32(format.Length);
         writer.Write(format);
         writer.WriteInt32(keyBytes);
-        WriteText(ref writer, value.Key, keyBytes);
-        writer.Write(value.Value);
+        WriteText(ref writer, entry.Key, keyBytes);
+        writer.Write(entry.Content);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static byte FlagsOf(Entry entry)
+    private static byte FlagsOf(LoggedEntry entry)
     {
         int tombstone = entry.IsTombstone ? TombstoneFlag : 0;
         int expires = entry.ExpiresAt is null ? 0 : ExpiresFlag;
-        return (byte)(tombstone | expires);
+        return (byte)(tombstone | expires | (entry.Patch is null ? 0 : PatchFlag));
     }
 
     // Replaces Orleans' method for writing strings. That method has a bug: it throws if a string has 512 bytes or more,
@@ -104,6 +117,12 @@ public sealed class EntryCodec : IFieldCodec<Entry>
             return ReferenceCodec.ReadReference<Entry, TInput>(ref reader, field);
         }
 
+        return Read(ref reader, field).Whole ?? throw new InvalidDataException("only a batch can have a patch");
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    internal static LoggedEntry Read<TInput>(ref Reader<TInput> reader, Field field)
+    {
         field.EnsureWireType(WireType.LengthPrefixed);
         ReferenceCodec.MarkValueField(reader.Session);
         uint length = reader.ReadVarUInt32();
@@ -132,9 +151,32 @@ public sealed class EntryCodec : IFieldCodec<Entry>
 
         byte[] value = reader.ReadBytes((uint)valueBytes);
         bool isTombstone = (flags & TombstoneFlag) != 0;
-        return new Entry(key, isTombstone ? null : value, format, new LogPosition(epoch, sequence), expiresAt);
+        var entry = new Entry(key, isTombstone ? null : value, format, new LogPosition(epoch, sequence), expiresAt);
+        return LoggedEntry.Read(entry, isPatch: (flags & PatchFlag) != 0);
     }
 }
+
+/// <summary>Serializes an entry of a batch like any other, but with its patch in place of the value.</summary>
+[RegisterSerializer]
+public sealed class LoggedEntryCodec : IFieldCodec<LoggedEntry>
+{
+    /// <inheritdoc/>
+    public void WriteField<TBufferWriter>(
+        ref Writer<TBufferWriter> writer,
+        uint fieldIdDelta,
+        Type? expectedType,
+        LoggedEntry value
+    )
+        where TBufferWriter : IBufferWriter<byte> =>
+        EntryCodec.Write(ref writer, fieldIdDelta, expectedType, typeof(LoggedEntry), value);
+
+    /// <inheritdoc/>
+    public LoggedEntry ReadValue<TInput>(ref Reader<TInput> reader, Field field) => EntryCodec.Read(ref reader, field);
+}
+
+/// <inheritdoc cref="EntryCopier"/>
+[RegisterCopier]
+public sealed class LoggedEntryCopier : ShallowCopier<LoggedEntry>;
 
 /// <summary>Tells Orleans to pass an entry on without copying it, because entries are immutable.</summary>
 [RegisterCopier]

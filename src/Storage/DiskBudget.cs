@@ -13,6 +13,7 @@ internal sealed class DiskBudget(long diskBytes, long blockCacheBytes)
     private const long MiB = 1 << 20;
     private const long MinWriteBufferBytes = 32 * MiB;
     private const long MaxWriteBufferBytes = 256 * MiB; // larger buffers would make the replay of the WAL too slow
+    private const long MaxTableBytes = 32 * MiB; // a fold of a larger one would take too long
     private const long MaxCompactionBytes = 1600 * MiB; // RocksDB's default
     private const long MinReserveBytes = 32 * MiB; // for the batches that are under way when the reserve is reached
     private const long MinDiskBytes = 16 * MiB; // a smaller disk gets the steps of this size
@@ -27,10 +28,19 @@ internal sealed class DiskBudget(long diskBytes, long blockCacheBytes)
     /// <summary>The limit for the files that one compaction rewrites. It deletes them only at its end.</summary>
     public long CompactionBytes => Math.Min(MaxCompactionBytes, ShareOfDisk(32));
 
-    /// <summary>The limit for the write-ahead log.</summary>
+    /// <summary>The limit for RocksDB's write-ahead log.</summary>
     public long LogBytes => 2 * WriteBufferBytes;
 
+    /// <summary>The memory from which on a write table is folded.</summary>
+    public long TableBytes => Math.Min(MaxTableBytes, WriteBufferBytes / 2);
+
+    /// <summary>The size of a generation of the redo log that makes a fold begin.</summary>
+    public long RedoBytes => 2 * TableBytes;
+
     private long LogAndFlushBytes => LogBytes + WriteBufferBytes;
+
+    // Both files of the redo log, and the table that a full disk must still take.
+    private long WriteBehindBytes => (2 * RedoBytes) + TableBytes;
 
     /// <summary>Returns the budget of a data directory. A disk of unknown size counts as large.</summary>
     public static DiskBudget Of(string path, long blockCacheBytes) =>
@@ -49,7 +59,7 @@ internal sealed class DiskBudget(long diskBytes, long blockCacheBytes)
     {
         // A small store on a large disk never needs more than a second copy of its files.
         long maxReserveBytes = ShareOfDisk(8);
-        long reserveBytes = Math.Min(maxReserveBytes, tableBytes + (2 * LogAndFlushBytes));
+        long reserveBytes = Math.Min(maxReserveBytes, tableBytes + (2 * LogAndFlushBytes) + WriteBehindBytes);
         reserveBytes = Math.Max(reserveBytes, Math.Min(MinReserveBytes, ShareOfDisk(4)));
         return new DiskNeeds(tableBytes, reserveBytes + (2 * keyBytes), maxReserveBytes);
     }
@@ -57,7 +67,7 @@ internal sealed class DiskBudget(long diskBytes, long blockCacheBytes)
     /// <summary>Rates the free space of the disk.</summary>
     public DiskSpace Rate(long freeBytes, DiskNeeds needs)
     {
-        if (freeBytes < LogAndFlushBytes + RoomToCompact(needs.FileBytes))
+        if (freeBytes < LogAndFlushBytes + WriteBehindBytes + RoomToCompact(needs.FileBytes))
         {
             return DiskSpace.Full;
         }

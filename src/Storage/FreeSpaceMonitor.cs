@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Files;
+using Diststore.Storage.Recent;
 using Diststore.Storage.Writes;
 
 namespace Diststore.Storage;
@@ -19,15 +20,15 @@ internal sealed partial class FreeSpaceMonitor
     private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(10);
 
     private readonly RocksDatabase _rocksDb;
-    private readonly GroupCommitter _committer;
+    private readonly RecentWrites _recent;
     private readonly string _path;
     private readonly SharedResult<DiskSpace> _refresh;
     private volatile Reading _last = new(FreeBytes: null, Needs: default, DiskSpace.Enough, FollowsFullDisk: false);
 
-    public FreeSpaceMonitor(RocksDatabase rocksDb, GroupCommitter committer, RocksStoreOptions options)
+    public FreeSpaceMonitor(RocksDatabase rocksDb, RecentWrites recent, RocksStoreOptions options)
     {
         _rocksDb = rocksDb;
-        _committer = committer;
+        _recent = recent;
         _path = options.Path;
         _refresh = new(() => Task.Run(Measure), Period, options.TimeProvider);
         Measure();
@@ -84,14 +85,15 @@ internal sealed partial class FreeSpaceMonitor
     private DiskNeeds ReadNeeds()
     {
         // Both numbers are upper limits for the live keys: one includes the deleted keys, and the other the values.
-        StoreState state = _committer.State;
+        StoreState state = _recent.State;
         long withValues = state.LiveBytes + (state.Entries * IndexRowOverheadBytes);
         long keyBytes = Math.Min(_rocksDb.TableBytes(ColumnFamily.Changes), withValues);
         return _rocksDb.Budget.NeedsOf(_rocksDb.TotalTableBytes, keyBytes);
     }
 
     // A disk can be full although it reports free bytes: it may lack inodes, its volume may be thinly provisioned, or
-    // the user may have a quota. The file is as large as the write buffers, which the next opening writes to the disk.
+    // the user may have a quota. The file is as large as what the next opening writes: the write buffers, and
+    // a fold.
     private bool CanWriteNewFile()
     {
         try
@@ -100,7 +102,7 @@ internal sealed partial class FreeSpaceMonitor
             const FileOptions Options = FileOptions.WriteThrough | FileOptions.DeleteOnClose;
             using FileStream probe = File.Create(Path.Combine(_path, ProbeName), bufferSize: 0, Options);
             probe.WriteByte(0);
-            long bytes = _rocksDb.Use(() => Enum.GetValues<ColumnFamily>().Sum(_rocksDb.BufferBytes));
+            long bytes = _rocksDb.Use(() => Enum.GetValues<ColumnFamily>().Sum(_rocksDb.BufferBytes)) + _recent.Bytes;
 
             // Not every file system can allocate, so other errors do not count.
             return !OperatingSystem.IsLinux()

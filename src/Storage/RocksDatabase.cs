@@ -3,6 +3,7 @@ using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
+using Diststore.Storage.Files;
 using Diststore.Storage.Reads;
 using Diststore.Storage.Rows;
 using Diststore.Storage.Writes;
@@ -87,13 +88,6 @@ internal sealed class RocksDatabase : IDisposable
 
     /// <summary>The size of the table files of all families in bytes.</summary>
     public long TotalTableBytes => Enum.GetValues<ColumnFamily>().Sum(TableBytes);
-
-    /// <summary>The ranges of entries that scans can skip.</summary>
-    public TombstoneRanges TombstoneRanges { get; } = new();
-
-    /// <summary>For each <see cref="TaskKind"/>, the beginning of its part of the expiry index.</summary>
-    public ExpiryScanWatermark[] ExpiryWatermarks { get; } =
-        Array.ConvertAll(Enum.GetValues<TaskKind>(), static _ => new ExpiryScanWatermark());
 
     /// <summary>Keeps native objects alive until <see cref="Exit"/>.</summary>
     /// <exception cref="ObjectDisposedException">Closing has begun.</exception>
@@ -189,11 +183,6 @@ internal sealed class RocksDatabase : IDisposable
         return new RowIterator(this, _db.Scan(family, options));
     }
 
-    /// <summary>Reads the summary of the store's state from a snapshot.</summary>
-    public StoreState StateOf(Snapshot snapshot) =>
-        Get(ColumnFamily.Meta, MetaRows.Summary, MetaRows.ReadSummary, new RocksDbReadOptions(snapshot))
-        ?? StoreState.Empty;
-
     public Snapshot Snapshot() => _db.Snapshot();
 
     public void Put(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
@@ -214,14 +203,16 @@ internal sealed class RocksDatabase : IDisposable
         }
     }
 
-    /// <summary>Writes a batch to RocksDB's write-ahead log without an fsync, and makes the rows visible.</summary>
+    /// <summary>
+    /// Writes a batch to RocksDB's write-ahead log without an fsync, and makes the rows visible. Until this method returns,
+    /// readers must find its entry rows elsewhere, because the cache may still have the old ones.
+    /// </summary>
     public void Write(WriteBatch batch)
     {
         nint error = 0;
-        _rowCache.BeginWrite(batch.ChangedRows);
         Native.rocksdb_write(_db.Handle, _write.Handle, batch.Handle, ref error);
-        _rowCache.EndWrite(error == 0 ? batch.ChangedRows : []);
         Check(error, "writing");
+        _rowCache.Replace(batch.ChangedRows);
     }
 
     /// <summary>Fsyncs RocksDB's write-ahead log. Concurrent writes are allowed.</summary>
@@ -325,9 +316,19 @@ internal sealed class RocksDatabase : IDisposable
         return failure;
     }
 
+    /// <summary>Makes sure that the store accepts no more writes after an exception, and returns the failure.</summary>
+    public StoreFailedException Fail(string operation, Exception exception) =>
+        exception as StoreFailedException
+        ?? Fail(
+            operation,
+            exception.ToString(),
+            isDamage: exception is InvalidDataException,
+            StoreOpenException.IsDiskFull(exception)
+        );
+
     /// <summary>
     /// Does nothing if <paramref name="error"/> is 0. Any other value points to a native error text. This method then
-    /// frees the text, and throws the result of <see cref="Fail"/>.
+    /// frees the text, and throws the result of <see cref="Fail(string, string, bool, bool)"/>.
     /// </summary>
     public void Check(nint error, string operation)
     {

@@ -61,7 +61,7 @@ internal static class RocksDbOptions
         Native.rocksdb_options_set_allow_concurrent_memtable_write(handle, 0); // only one thread writes
 
         // At its start, RocksDB silently drops an incomplete end of the WAL. To detect a loss of fsynced writes,
-        // StoreOpening.CheckFolder compares the WAL with the watermark file of DataDirectory.
+        // StoreOpening.CheckFolder compares the WAL with the WatermarkFile.
         Native.rocksdb_options_set_wal_recovery_mode(handle, PointInTimeRecovery);
 
         // RocksDB records the length of each finished WAL file in the manifest, the list of the database's files. The

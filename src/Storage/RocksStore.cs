@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
@@ -10,6 +11,8 @@ using Diststore.Storage.Backups;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
 using Diststore.Storage.Reads;
+using Diststore.Storage.Recent;
+using Diststore.Storage.Redo;
 using Diststore.Storage.Repair;
 using Diststore.Storage.Rows;
 using Diststore.Storage.Writes;
@@ -18,8 +21,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Implements <see cref="IStore"/> on RocksDB. One thread writes and fsyncs, see <see cref="GroupCommitter"/>. Reads
-/// run on the caller's thread if the data is in memory, otherwise on <see cref="ReadThreads"/>. After a failed write or
+/// Implements <see cref="IStore"/> with a log and a table in front of RocksDB, see <see cref="WriteBehind"/>. One thread
+/// writes and fsyncs, see <see cref="GroupCommitter"/>. Reads run on the caller's thread if the data is in memory, otherwise on <see cref="ReadThreads"/>. After a failed write or
 /// detected damage, the store accepts no more writes until it is reopened.
 /// </summary>
 public sealed partial class RocksStore : IStore
@@ -33,11 +36,12 @@ public sealed partial class RocksStore : IStore
     // complete one.
     private const int MaxScrubRestarts = 8;
 
-    private static readonly TimeSpan StallCheckPeriod = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MaintenancePeriod = TimeSpan.FromSeconds(1);
 
     private readonly RocksStoreOptions _options;
     private readonly DataDirectory _directory;
     private readonly RocksDatabase _rocksDb;
+    private readonly RecentWrites _recent;
     private readonly EntryReader _reader;
     private readonly StoreScanner _scanner;
     private readonly StoreBackup _backup;
@@ -51,8 +55,8 @@ public sealed partial class RocksStore : IStore
     private readonly FreeSpaceMonitor _freeSpace;
     private readonly Quarantine _quarantine;
     private readonly WitnessFile _witnessLog;
-    private readonly PeriodicTimer _stallTimer;
-    private readonly Task _stallChecks;
+    private readonly PeriodicTimer _maintenanceTimer;
+    private readonly Task _maintenance;
     private int _disposed;
 
     // The key in the tombstone index at which the next CollectTombstonesAsync continues. One caller at a time.
@@ -64,38 +68,36 @@ public sealed partial class RocksStore : IStore
     {
         _options = options;
         _directory = directory;
-        bool isWitness = opened.State.View?.Witness?.Node.StoreId == opened.Id;
-        _witnessLog = new WitnessFile(options.Path, options.NodeName, isWitness);
-        _quarantine = new Quarantine(options, this);
         Id = opened.Id;
+        StoreState state = opened.Redone.Stored;
         _rocksDb = new RocksDatabase(db, OnFailed, options.RowCacheBytes);
+        _recent = new RecentWrites(_rocksDb, state);
         var cache = new EntryCache(options.EntryCacheBytes);
         _instruments = new StorageInstruments(options.NodeName, options.Path, options.TimeProvider);
-        var entryRows = new EntryRows(_rocksDb);
-        _reader = new EntryReader(_rocksDb, entryRows, cache, options.NodeName);
-        _scanner = new StoreScanner(_rocksDb, entryRows);
-        _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
-        _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
-        _backup = new StoreBackup(_rocksDb, entryRows, _listingScans, options.ClusterId, options.TimeProvider);
 
         // The indexes do not count, because they repeat the keys. Nor do the tombstones among the entries, which no
         // compaction frees, and which are about as large as their index.
         ColumnFamily[] dataFamilies = [ColumnFamily.Entries, ColumnFamily.Values, ColumnFamily.Local];
         long tableBytes = dataFamilies.Sum(_rocksDb.TableBytes) - _rocksDb.TableBytes(ColumnFamily.Tombstones);
-        _compactionPolicy = new CompactionPolicy(opened.State, tableBytes, _rocksDb.Sequence, db.Budget);
-        _writer = new StoreWriter(_rocksDb, cache, _compactionPolicy, directory, _instruments, options, opened);
-        _committer = new GroupCommitter(
-            _writer,
-            _rocksDb,
-            directory,
-            _instruments,
-            options.TimeProvider,
-            options.NodeName
+        _compactionPolicy = new CompactionPolicy(state, tableBytes, _rocksDb.Sequence, db.Budget);
+        _writer = RecoverWriter(opened, cache);
+
+        _witnessLog = new WitnessFile(
+            options.Path,
+            options.NodeName,
+            isWitness: state.View?.Witness?.Node.StoreId == Id
         );
-        _freeSpace = new FreeSpaceMonitor(_rocksDb, _committer, options);
+        _quarantine = new Quarantine(options, this);
+        _reader = new EntryReader(_rocksDb, _recent, cache, options.NodeName);
+        _scanner = new StoreScanner(_rocksDb, _recent);
+        _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
+        _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
+        _backup = new StoreBackup(_rocksDb, _recent, _listingScans, options.ClusterId, options.TimeProvider);
+        _committer = new GroupCommitter(_writer, _rocksDb, options.NodeName);
+        _freeSpace = new FreeSpaceMonitor(_rocksDb, _recent, options);
         _compactor = new Compactor(_rocksDb, _compactionPolicy, _committer, _freeSpace, options);
-        _stallTimer = new PeriodicTimer(StallCheckPeriod, options.TimeProvider);
-        _stallChecks = Task.Run(CheckStallsAsync); // not on the caller's scheduler
+        _maintenanceTimer = new PeriodicTimer(MaintenancePeriod, options.TimeProvider);
+        _maintenance = Task.Run(MaintainAsync); // not on the caller's scheduler
         _instruments.Observe(() => State);
     }
 
@@ -149,8 +151,7 @@ public sealed partial class RocksStore : IStore
                 directory.Clear(); // the remains of an interrupted creation
             }
 
-            (db, OpenedStore opened) = StoreOpening.Open(options, isNew);
-            directory.CreateDurableWatermark(db.Sequence);
+            (db, OpenedStore opened) = StoreOpening.Open(options, directory, isNew);
             var store = new RocksStore(options, directory, db, opened);
             LogOpened(options.Logger, options.Path, opened.Id, store.State.Entries, store.State.Applied, isNew);
             return store;
@@ -159,7 +160,11 @@ public sealed partial class RocksStore : IStore
         {
             db?.Dispose();
             directory.Dispose();
-            if (exception is IOException)
+            if (exception is StoreFailedException && directory.Damage is { } damage)
+            {
+                throw StoreOpening.Damaged(options.Path, damage, exception);
+            }
+            if (exception is IOException or StoreFailedException)
             {
                 throw StoreOpenException.Of($"the data directory {options.Path} cannot be used", exception);
             }
@@ -214,7 +219,7 @@ public sealed partial class RocksStore : IStore
             }
 
             bool isNew = StoreOpening.CheckFolder(options, directory);
-            return isNew ? StoreState.Empty : StoreOpening.ReadState(options);
+            return isNew ? StoreState.Empty : StoreOpening.ReadState(options, directory);
         });
 
     /// <summary>
@@ -324,7 +329,7 @@ public sealed partial class RocksStore : IStore
             throw new ArgumentOutOfRangeException(nameof(kind), kind, "not a kind that can be started");
         }
 
-        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.StartSync(epoch, kind, timeline)));
+        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.Syncs.Start(epoch, kind, timeline)));
     }
 
     /// <inheritdoc/>
@@ -335,7 +340,7 @@ public sealed partial class RocksStore : IStore
     public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page)
     {
         ArgumentNullException.ThrowIfNull(page);
-        return new(_committer.RunAsync(CompletionPoint.Written, writer => writer.WritePage(epoch, after, page)));
+        return new(_committer.RunAsync(CompletionPoint.Written, writer => writer.Syncs.WritePage(epoch, after, page)));
     }
 
     /// <inheritdoc/>
@@ -344,7 +349,7 @@ public sealed partial class RocksStore : IStore
     {
         ArgumentNullException.ThrowIfNull(page);
         CompletionPoint completion = page.IsComplete ? CompletionPoint.Fsynced : CompletionPoint.Written;
-        return new(_committer.RunAsync(completion, writer => writer.WriteChanges(epoch, page)));
+        return new(_committer.RunAsync(completion, writer => writer.Syncs.WriteChanges(epoch, page)));
     }
 
     /// <inheritdoc/>
@@ -426,7 +431,7 @@ public sealed partial class RocksStore : IStore
     )
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(limit);
-        if (now.UtcTicks < _rocksDb.ExpiryWatermarks[(int)kind].Ticks)
+        if (now.UtcTicks < _recent.ExpiryWatermarks[(int)kind].Ticks)
         {
             return new([]);
         }
@@ -465,18 +470,34 @@ public sealed partial class RocksStore : IStore
         RunScanAsync(_replicationScans, () => _scanner.ReadChangeIndex(since, maxRows));
 
     /// <inheritdoc/>
-    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => RunScanAsync(_listingScans, () => ScrubStep(restart));
+    /// <remarks>A pass reads only RocksDB.</remarks>
+    public async ValueTask<ScrubResult?> ScrubAsync(bool restart)
+    {
+        if ((restart || _scrub is null) && Failure is null)
+        {
+            await FoldAsync();
+        }
+
+        return await RunScanAsync(_listingScans, () => ScrubStep(restart));
+    }
 
     /// <inheritdoc/>
     /// <remarks>A read thread searches. The writer thread removes the tombstones that still exist.</remarks>
     public async ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom)
     {
+        if (_nextTombstoneIndexKey is null && _recent.HasTombstonesBefore(orderedBefore))
+        {
+            await FoldAsync();
+        }
+
         (List<AgedTombstone> found, byte[]? next) = await RunScanAsync(_listingScans, () =>
             _scanner.ReadTombstones(_nextTombstoneIndexKey, orderedBefore, keepFrom)
         );
         if (found.Count > 0)
         {
-            await _committer.RunAsync(CompletionPoint.Written, writer => writer.PurgeTombstones(found, keepFrom));
+            await _committer.RunAsync(CompletionPoint.Written, writer =>
+                writer.Purges.PurgeTombstones(found, keepFrom)
+            );
         }
 
         _nextTombstoneIndexKey = next;
@@ -491,7 +512,7 @@ public sealed partial class RocksStore : IStore
     {
         // A learner's sync replaces rows, so the writer refuses the purge if a sync starts during the scan. The number
         // of syncs is read before State, so that the writer notices every sync that starts after State was read.
-        long syncsBeforeScan = _writer.StartedLearnerSyncs;
+        long syncsBeforeScan = _writer.Syncs.Started;
         if (State.NextPurge is not { } purge)
         {
             return false;
@@ -501,11 +522,15 @@ public sealed partial class RocksStore : IStore
         long through = purge.End;
         if (!purge.IsEmpty)
         {
+            if (_recent.FirstChange <= purge.End)
+            {
+                await FoldAsync();
+            }
             (found, through) = await RunScanAsync(_listingScans, () => _scanner.ReadExpiredIdempotencyRecords(purge));
         }
 
         bool isWritten = await _committer.RunAsync(CompletionPoint.Written, writer =>
-            writer.PurgeIdempotencyRecords(purge, found, through, syncsBeforeScan)
+            writer.Purges.PurgeIdempotencyRecords(purge, found, through, syncsBeforeScan)
         );
 
         // Returns true if the caller should call again: the writer refused this purge, or another purge is due.
@@ -537,8 +562,8 @@ public sealed partial class RocksStore : IStore
         await RunOnOwnThreadAsync(_witnessLog.Dispose);
         await RunOnOwnThreadAsync(_compactor.Dispose);
         await RunOnOwnThreadAsync(_committer.Dispose);
-        _stallTimer.Dispose(); // only now, because both steps above can wait for a stalled write
-        await _stallChecks;
+        _maintenanceTimer.Dispose(); // only now, because both steps above can wait for a stalled write
+        await _maintenance;
         await _rocksDb.CloseAsync();
         _scrub?.Dispose();
         await RunOnOwnThreadAsync(StopReads);
@@ -550,17 +575,87 @@ public sealed partial class RocksStore : IStore
     }
 
     /// <summary>Writes the rows in RocksDB's memory to its table files. For tests that damage those files.</summary>
-    internal void Flush() => _rocksDb.Flush();
+    internal void Flush()
+    {
+        FoldAsync().GetAwaiter().GetResult();
+        _rocksDb.Flush();
+    }
+
+    /// <summary>Completes when RocksDB has all that is written now. Other writes go on meanwhile.</summary>
+    internal async Task FoldAsync()
+    {
+        long stamp = _recent.Stamp;
+        while (
+            await _committer.RunAsync(CompletionPoint.Written, writer => writer.Disk.NextFoldThrough(stamp)) is { } fold
+        )
+        {
+            await fold;
+        }
+    }
 
     private static Task RunOnOwnThreadAsync(Action action) =>
         Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
-    private async Task CheckStallsAsync()
+    private StoreWriter RecoverWriter(OpenedStore opened, EntryCache cache)
     {
-        while (await _stallTimer.WaitForNextTickAsync())
+        (WatermarkFile watermark, TimeProvider time) = (_directory.Watermark, _options.TimeProvider);
+        var folding = new TableFolding(
+            _rocksDb,
+            cache,
+            _compactionPolicy,
+            watermark,
+            _instruments,
+            _options.ClusterId,
+            opened
+        );
+        var log = new RedoLog(_options.Path, opened.Redone.Records);
+        var disk = new WriteBehind(
+            _recent,
+            log,
+            folding,
+            _options.TableBytes ?? _rocksDb.Budget.TableBytes,
+            _rocksDb.Budget.RedoBytes,
+            watermark,
+            _instruments,
+            time
+        );
+        var writer = new StoreWriter(
+            _rocksDb,
+            _recent,
+            new TableWriter(_rocksDb, _recent, cache),
+            disk,
+            watermark,
+            time
+        );
+        try
+        {
+            writer.Recover(opened.Redone.Applied.Position);
+            return writer;
+        }
+        catch (Exception exception)
+        {
+            StoreFailedException failure = _rocksDb.Fail("opening", exception);
+            _instruments.Dispose();
+            _rocksDb.Dispose();
+            throw failure;
+        }
+    }
+
+    private async Task MaintainAsync()
+    {
+        Task writing = Task.CompletedTask;
+        while (await _maintenanceTimer.WaitForNextTickAsync())
         {
             _rocksDb.EndStallAfterError();
+            if (writing.IsCompleted)
+            {
+                writing = MaintainDiskAsync(); // not awaited, because it may wait for a stalled write
+            }
         }
+
+        // The store reports a failure itself.
+        async Task MaintainDiskAsync() =>
+            await _committer.RunAsync(CompletionPoint.Written, static writer => writer.Disk.Maintain()).IgnoreFailure();
     }
 
     private ScrubResult? ScrubStep(bool restart)
@@ -610,33 +705,29 @@ public sealed partial class RocksStore : IStore
     // Tries the present entry first, because only that can come from the caches.
     private sealed class SnapshotReader(RocksStore store) : IKeyReader
     {
-        private readonly long _applied = store.State.Applied.Sequence; // read first, so the snapshot has all of it
-        private readonly Snapshot _snapshot = store._rocksDb.Snapshot();
+        private readonly StoreView _view = store._recent.OpenView();
 
-        public KeyCounts KeyCounts =>
-            store._rocksDb.Get(
-                ColumnFamily.Meta,
-                MetaRows.Groups,
-                MetaRows.ReadKeyCounts,
-                new RocksDbReadOptions(_snapshot)
-            ) ?? StoreState.Empty.KeyCounts;
+        public KeyCounts KeyCounts => _view.State.KeyCounts;
 
         public KeyState Read(string key, bool needsValue)
         {
             KeyState present = store._reader.Read(key, needsValue);
-            return store.IsUnchanged(present.Header?.Version, _applied)
-                ? present
-                : store._reader.Read(key, needsValue, _snapshot);
+            if (store.IsUnchanged(present.Header?.Version, _view.State.Applied.Sequence))
+            {
+                return present;
+            }
+
+            return needsValue ? KeyState.Of(_view.Read(key)) : new KeyState(_view.ReadHeader(key), Value: null);
         }
 
-        public HeaderPage ScanHeaders(HeaderScan scan) => store._scanner.ScanHeaders(scan, _snapshot);
+        public HeaderPage ScanHeaders(HeaderScan scan) => store._scanner.ScanHeaders(scan, _view);
 
         public List<string> ReadLongest(byte type, string prefix, int limit) =>
-            store._scanner.ReadLongest(type, prefix, limit, _snapshot);
+            store._scanner.ReadLongest(type, prefix, limit, _view);
 
         public void Dispose()
         {
-            _snapshot.Dispose();
+            _view.Dispose();
             store._rocksDb.Exit();
         }
     }

@@ -34,6 +34,9 @@ public sealed record RocksStoreOptions
     /// <summary>Records a failure of the store.</summary>
     public EventRecorder Events { get; init; } = EventRecorder.None;
 
+    /// <summary>Replaces <see cref="DiskBudget.TableBytes"/>, so that a test can fold often.</summary>
+    internal long? TableBytes { get; init; }
+
     // The system would refuse to reserve more memory than it has.
     internal long RowCacheBytes => Math.Min(CacheBytes / 3 * 2, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 3 * 2);
 

@@ -4,12 +4,17 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
+using Diststore.Storage.Redo;
 using Diststore.Storage.Rows;
 
 namespace Diststore.Storage;
 
-/// <summary>The id, state and format that were read from disk.</summary>
-internal sealed record OpenedStore(Guid Id, StoreState State, int Format);
+/// <summary>What was read from disk.</summary>
+/// <param name="Id">The store's id.</param>
+/// <param name="StoredPending">The pending batches that RocksDB has.</param>
+/// <param name="Redone">The state with the redo log.</param>
+/// <param name="Format">The format.</param>
+internal sealed record OpenedStore(Guid Id, ImmutableList<Batch> StoredPending, RedoneState Redone, int Format);
 
 /// <summary>
 /// Opens a store in two steps. <see cref="CheckFolder"/> only reads, and checks that the store belongs to this cluster
@@ -39,7 +44,7 @@ internal static class StoreOpening
         }
 
         // The watermark file records which sequence RocksDB had reached. requiredSequence is 0 if nothing was recorded.
-        (long requiredSequence, bool isManifestCut) = ReadWatermark(path, directory);
+        (long requiredSequence, bool isManifestCut, long requiredRecords, _) = ReadWatermark(path, directory);
         bool mayBeNew = requiredSequence == 0 && !directory.HasMoreDataThanNewStore;
         if (mayBeNew && !ReadOrThrow(path, () => RocksDbHandle.HasAllFamilies(path)))
         {
@@ -86,12 +91,28 @@ internal static class StoreOpening
             );
         }
 
+        RedoPosition start = ReadOrThrow(path, () => MetaRows.ReadRedo(db));
+        long records = start.Records + RedoLog.Read(path, start).LongCount();
+        if (records < requiredRecords)
+        {
+            throw new StoreOpenException(
+                StoreOpenProblem.Truncated,
+                $"the redo log in the data directory {path} was cut off or is damaged: "
+                    + $"only {records - start.Records} of its {requiredRecords - start.Records} records can be read"
+            );
+        }
+
         return false;
     }
 
     /// <summary>Opens the store for writing, and creates it if it is new. An older format is upgraded.</summary>
-    public static (RocksDbHandle Db, OpenedStore Opened) Open(RocksStoreOptions options, bool isNew)
+    public static (RocksDbHandle Db, OpenedStore Opened) Open(
+        RocksStoreOptions options,
+        DataDirectory directory,
+        bool isNew
+    )
     {
+        DurableWatermark watermark = ReadWatermark(options.Path, directory);
         RocksDbHandle db = OpenDatabase(options, isReadOnly: false);
         try
         {
@@ -100,12 +121,13 @@ internal static class StoreOpening
                 WriteIdentity(db, options, Guid.NewGuid());
             }
 
-            OpenedStore opened = ReadOrThrow(options.Path, () => Load(db));
+            OpenedStore opened = ReadOrThrow(options.Path, () => Load(db, options.Path, watermark));
             if (opened.Format != MetaRows.Format)
             {
                 WriteIdentity(db, options, opened.Id);
             }
 
+            directory.Watermark.Open(db.Sequence, watermark);
             return (db, opened);
         }
         catch (Exception)
@@ -116,10 +138,12 @@ internal static class StoreOpening
     }
 
     /// <summary>Reads the state of an existing store without changing it.</summary>
-    public static StoreState ReadState(RocksStoreOptions options)
+    public static StoreState ReadState(RocksStoreOptions options, DataDirectory directory)
     {
         using RocksDbHandle db = OpenDatabase(options, isReadOnly: true);
-        return ReadOrThrow(options.Path, () => Load(db)).State;
+        return ReadOrThrow(options.Path, () =>
+            Load(db, options.Path, ReadWatermark(options.Path, directory))
+        ).Redone.Last;
     }
 
     private static void WriteIdentity(RocksDbHandle db, RocksStoreOptions options, Guid storeId)
@@ -137,7 +161,8 @@ internal static class StoreOpening
         }
     }
 
-    private static OpenedStore Load(RocksDbHandle db)
+    /// <summary>Reads a store with its redo log.</summary>
+    public static OpenedStore Load(RocksDbHandle db, string path, DurableWatermark watermark)
     {
         byte[]? identity = db.Get(ColumnFamily.Meta, MetaRows.Identity);
         Guid id = MetaRows.ReadIdentity(identity).StoreId;
@@ -161,7 +186,12 @@ internal static class StoreOpening
             last = batch.Last;
         }
 
-        return new OpenedStore(id, state with { Pending = pending.ToImmutable() }, MetaRows.ReadFormat(identity));
+        state = state with { Pending = pending.ToImmutable() };
+        RedoPosition start = MetaRows.ReadRedo(db);
+        RedoneState redone = RedoneState.Of(state, start.Records, RedoLog.Read(path, start), watermark.Applied);
+        return redone.HasGap
+            ? throw new InvalidDataException($"the batches of the redo log do not follow {last}")
+            : new OpenedStore(id, state.Pending, redone, MetaRows.ReadFormat(identity));
     }
 
     // A store of another format can lack a family. It must be refused, and not be quarantined as damaged.
@@ -214,7 +244,7 @@ internal static class StoreOpening
     {
         try
         {
-            return directory.ReadWatermark();
+            return directory.Watermark.Read();
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -273,6 +303,6 @@ internal static class StoreOpening
         || message.StartsWith("Invalid argument", StringComparison.Ordinal)
         || message.Contains("No such file");
 
-    private static StoreOpenException Damaged(string path, string reason, Exception? inner = null) =>
+    public static StoreOpenException Damaged(string path, string reason, Exception? inner = null) =>
         new(StoreOpenProblem.Corrupt, $"the store in the data directory {path} is damaged: {reason}", inner);
 }

@@ -95,8 +95,8 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
 
         if (batch is not null)
         {
-            ReadOnlySpan<byte> row = RowFormat.BuildPendingRow(new RowWriter(), batch).Written;
-            ReadOnlySpan<byte> record = RecordOf(new RowWriter().Position(commit).Position(batch.Last).Bytes(row), id);
+            RowWriter body = RowFormat.AppendBatch(new RowWriter().Position(commit).Position(batch.Last), batch);
+            ReadOnlySpan<byte> record = RecordOf(body, id);
             RandomAccess.Write(file, record, HeaderBytes + state.Bytes);
             state = state.With(batch.Last, commit, record.Length);
         }

@@ -165,9 +165,14 @@ public sealed class MemoryStore : IStore
             (ImmutableList<Batch> applied, StoreState next) = _state.ApplyThrough(commit);
             foreach (Batch batch in applied)
             {
-                foreach (Entry entry in batch.Entries)
+                foreach (LoggedEntry entry in batch.Entries)
                 {
-                    Put(entry, batch.OrderedAt);
+                    // As on another node, which gets only the patch.
+                    Entry restored = entry.AsReceived().Restore(_entries.GetValueOrDefault(entry.Key))
+                        ?? throw new InvalidOperationException(
+                            $"the store lacks the base of {entry.Key} at {entry.Version}"
+                        );
+                    Put(restored, batch.OrderedAt);
                 }
             }
 

@@ -524,7 +524,7 @@ public sealed class BatchTests : IDisposable
 
         List<WaitingWrite> pipelines = [.. writes.Where(static write => write.Evaluation is null)];
         builder.Evaluate(pipelines, new PipelineEvaluator(keys, NewContext(), hasTimeLimit: true));
-        _batch = [.. builder.ToBatch()?.Entries ?? []];
+        _batch = [.. builder.ToBatch()?.WholeEntries() ?? []];
         _messages = [.. keys.Messages];
         foreach (Entry entry in _batch)
         {

@@ -3,6 +3,7 @@ using System.Diagnostics;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Tests.Common;
 
 namespace Diststore.Storage.Tests;
 
@@ -38,7 +39,7 @@ public sealed class CrashTests
                     .TakeWhile(batch => batch.Last <= store.State.Last)
             )
             {
-                foreach (Entry entry in batch.Entries)
+                foreach (Entry entry in batch.WholeEntries())
                 {
                     model[entry.Key] = entry;
                 }

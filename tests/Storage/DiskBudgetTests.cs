@@ -11,8 +11,8 @@ public sealed class DiskBudgetTests
     [InlineData(64, 40, 16)]
     [InlineData(256, 200, 32)]
     [InlineData(1024, 800, 128)]
-    [InlineData(1_000_000, 0, 384)]
-    [InlineData(1_000_000, 1000, 1384)]
+    [InlineData(1_000_000, 0, 544)]
+    [InlineData(1_000_000, 1000, 1544)]
     [InlineData(1_000_000, 800_000, 125_000)]
     public void The_reserve_leaves_room_to_write_and_to_compact(long disk, long tables, long reserve)
     {

@@ -39,7 +39,7 @@ public sealed class InstrumentsTests
 
         lock (counts)
         {
-            Assert.Equal((3L, 2L), (counts["diststore.storage.batches"], counts["diststore.storage.fsyncs"]));
+            Assert.Equal((3L, 3L), (counts["diststore.storage.batches"], counts["diststore.storage.fsyncs"]));
             Assert.Equal((2L, 1L), (counts["diststore.storage.entries"], counts["diststore.storage.local_entries"]));
             Assert.Equal(
                 (0L, 2L, 6L),

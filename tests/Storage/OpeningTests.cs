@@ -140,24 +140,6 @@ public sealed class OpeningTests : IDisposable
         Assert.True(refusal.IsDamaged, refusal.Message);
     }
 
-    [Fact]
-    public async Task After_a_power_loss_only_synced_writes_are_required()
-    {
-        // After a reboot, the second number of the watermark (written, not synced) no longer counts.
-        await MakeAsync();
-        string mark = Path.Combine(_folder.Options.Path, "diststore.mark");
-        byte[] bytes = await File.ReadAllBytesAsync(mark);
-        bytes.AsSpan(16, 8).Fill(0x7F);
-        bytes.AsSpan(24, 8).Fill(0x80); // the complement
-        await File.WriteAllBytesAsync(mark, bytes);
-        Refused(StoreOpenProblem.Truncated, "was cut off");
-
-        bytes.AsSpan(^16).Fill(1); // the boot id
-        await File.WriteAllBytesAsync(mark, bytes);
-        await using RocksStore store = _folder.Open();
-        Assert.Equal(500, store.State.Entries);
-    }
-
     [Fact, Trait("Category", "long")]
     public async Task A_changed_byte_of_the_watermark_does_not_condemn_a_whole_store()
     {

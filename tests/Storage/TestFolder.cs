@@ -112,7 +112,7 @@ internal static class StoreWrites
                 entries.Add(new Entry($"k{i:000000}", value, null, new LogPosition(1, last.Sequence + 1 + i - done)));
             }
 
-            await store.WriteAsync(new Batch(last, entries.ToImmutable(), DateTimeOffset.UnixEpoch));
+            await store.WriteAsync(new Batch(last, entries.Logged(), DateTimeOffset.UnixEpoch));
         }
     }
 

@@ -22,7 +22,7 @@ public abstract class WitnessLogContract
             await Log.AppendAsync(Id, batch, commit: new LogPosition(1, 1));
         }
 
-        Assert.Equal(batches.SelectMany(static batch => batch.Entries), await ReadAllAsync());
+        Assert.Equal(batches.SelectMany(static batch => batch.WholeEntries()), await ReadAllAsync());
         Assert.Equal((Id, 3, new LogPosition(1, 1)), (Log.State.Id, Log.State.End, Log.State.Commit));
     }
 
@@ -60,7 +60,7 @@ public abstract class WitnessLogContract
 
         await Log.AppendAsync(Id + 1, BatchAt(2, 9), default);
 
-        Assert.Equal(BatchAt(2, 9).Entries, await ReadAllAsync(Id + 1));
+        Assert.Equal(BatchAt(2, 9).WholeEntries(), await ReadAllAsync(Id + 1));
         Assert.Empty(await ReadAllAsync());
     }
 
@@ -100,7 +100,7 @@ public abstract class WitnessLogContract
         while (!page.IsComplete)
         {
             page = await Log.ReadAsync(id, page.NextOffset, after: 0);
-            entries.AddRange(page.Batches.SelectMany(static batch => batch.Entries));
+            entries.AddRange(page.Batches.SelectMany(static batch => batch.WholeEntries()));
         }
 
         return entries;

@@ -110,7 +110,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
 
     private void ReportDroppedBatches(MasterView view, LogPosition applied)
     {
-        Entry[] dropped =
+        LoggedEntry[] dropped =
         [
             .. _pendingAtStart.Where(batch => batch.Last > applied).SelectMany(static batch => batch.Entries),
         ];

@@ -4,6 +4,7 @@ using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
 using Diststore.Storage.Reads;
+using Diststore.Storage.Recent;
 using Diststore.Storage.Repair;
 using Diststore.Storage.Rows;
 
@@ -12,7 +13,7 @@ namespace Diststore.Storage.Backups;
 /// <summary>Writes an open store to a <see cref="BackupFile"/>, and builds a new store from one. Thread-safe.</summary>
 internal sealed class StoreBackup(
     RocksDatabase rocksDb,
-    EntryRows entryRows,
+    RecentWrites recent,
     ReadThreads threads,
     string ownClusterId,
     TimeProvider time
@@ -25,19 +26,28 @@ internal sealed class StoreBackup(
         rocksDb.Enter();
         try
         {
-            using Snapshot snapshot = rocksDb.Snapshot();
-            using RowIterator rows = rocksDb.Scan(ColumnFamily.Entries, snapshot);
+            using StoreView view = recent.OpenView();
+            StoreState state = view.State;
+            if (!state.IsFullySynced || state == StoreState.Empty)
+            {
+                throw new InvalidOperationException(
+                    "there is nothing to back up: the store is empty, or a full sync is in progress"
+                );
+            }
+
+            using EntryIterator rows = await threads.RunAsync(() => SeekFirstRow(view));
             using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
             var chunk = new RowWriter();
-            var options = new RocksDbReadOptions(snapshot, fillCache: false);
             var madeAt = DateTimeOffset.FromUnixTimeSeconds(time.GetUtcNow().ToUnixTimeSeconds());
-            StoreState state = await threads.RunAsync(() => WriteHeaderAndSeekFirstRow(snapshot, madeAt, rows, chunk));
+            byte[] summary = MetaRows.WriteSummary(new RowWriter(), state).Written.ToArray();
+            byte[] epochs = MetaRows.WriteEpochs(new RowWriter(), state.Epochs).Written.ToArray();
+            BackupFile.WriteHeader(chunk, madeAt, ownClusterId, summary, epochs);
             long writtenBytes = 0;
             bool hasMore;
             do
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                hasMore = await threads.RunAsync(() => FillChunk(rows, chunk, options));
+                hasMore = await threads.RunAsync(() => FillChunk(view, rows, chunk));
                 hash.AppendData(chunk.Written);
                 await destination.WriteAsync(chunk.Written.ToArray(), cancellationToken);
                 writtenBytes += chunk.Written.Length;
@@ -133,7 +143,7 @@ internal sealed class StoreBackup(
         {
             if (keeps is null || keeps(dated.Entry))
             {
-                builder.Put(dated.Entry, dated.OrderedAt, ExistingRow.None);
+                builder.Add(dated);
             }
         }
 
@@ -150,33 +160,24 @@ internal sealed class StoreBackup(
         return new BackupInfo(header.ClusterId, state.Applied, state.Entries, reader.Bytes, header.MadeAt);
     }
 
-    private StoreState WriteHeaderAndSeekFirstRow(
-        Snapshot snapshot,
-        DateTimeOffset madeAt,
-        RowIterator rows,
-        RowWriter chunk
-    )
+    private static EntryIterator SeekFirstRow(StoreView view)
     {
-        var options = new RocksDbReadOptions(snapshot);
-        byte[]? summary = rocksDb.Get(ColumnFamily.Meta, MetaRows.Summary, options);
-        StoreState state = summary is null ? StoreState.Empty : MetaRows.ReadSummary(summary);
-        if (summary is null || !state.IsFullySynced)
+        EntryIterator rows = view.ScanEntries();
+        try
         {
-            throw new InvalidOperationException(
-                "there is nothing to back up: the store is empty, or a full sync is in progress"
-            );
+            rows.Seek([]);
+            return rows;
         }
-
-        byte[]? epochs = rocksDb.Get(ColumnFamily.Meta, MetaRows.Epochs, options);
-        epochs ??= new RowWriter().Int(0).Written.ToArray(); // the row of an empty epoch history
-        BackupFile.WriteHeader(chunk, madeAt, ownClusterId, summary, epochs);
-        rows.Seek([]);
-        return state;
+        catch (Exception)
+        {
+            rows.Dispose();
+            throw;
+        }
     }
 
     // Appends entries until the chunk is full. Each entry becomes one row that includes the value. Returns true if more
     // entries may follow. After the last entry, appends the end marker and returns false.
-    private bool FillChunk(RowIterator rows, RowWriter chunk, RocksDbReadOptions options)
+    private bool FillChunk(StoreView view, EntryIterator rows, RowWriter chunk)
     {
         ObjectDisposedException.ThrowIf(rocksDb.IsClosing, typeof(RocksStore));
         var row = new RowWriter();
@@ -188,7 +189,7 @@ internal sealed class StoreBackup(
                 return false;
             }
 
-            Entry entry = entryRows.Read(RowFormat.DecodeText(rows.Key), rows.Key, rows.Row, options);
+            Entry entry = view.ReadCurrent(rows);
             RowFormat.AppendEntryRow(row.Clear(), entry, RowFormat.ReadMark(rows.Row));
             BackupFile.WriteEntry(chunk, rows.Key, row.Written);
             rows.Next();

@@ -1,8 +1,10 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Storage;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
+using Diststore.Storage.Recent;
 using Diststore.Storage.Rows;
 
 namespace Diststore.Storage.Backups;
@@ -14,16 +16,11 @@ namespace Diststore.Storage.Backups;
 /// </summary>
 internal sealed class StoreBuilder : IDisposable
 {
-    private const int MaxBatchBytes = 1 << 20; // held in memory at once
-
     private readonly RocksStoreOptions _options;
     private readonly DataDirectory _directory;
     private readonly RocksDatabase _rocksDb;
-    private readonly Dictionary<string, RowMetadata?> _reusedMetadata = [];
-    private RowBatch _batch;
-
-    // The counts of the batches that were written before _batch. All other members of this state stay empty.
-    private StoreState _earlierCounts = StoreState.Empty;
+    private readonly RecentWrites _recent;
+    private readonly TableWriter _table;
 
     public StoreBuilder(RocksStoreOptions options, DataDirectory directory)
     {
@@ -31,33 +28,46 @@ internal sealed class StoreBuilder : IDisposable
         _directory = directory;
         RocksDbHandle db = RocksDbHandle.Open(options.Path, options.BlockCacheBytes);
         _rocksDb = new RocksDatabase(db, onFailed: static (_, _) => { });
-        _batch = new RowBatch(_rocksDb, _reusedMetadata);
+        _recent = new RecentWrites(_rocksDb, StoreState.Empty);
+        _table = new TableWriter(_rocksDb, _recent);
     }
 
-    /// <summary>
-    /// The counts and the digest of all entries so far, including the entries in the unwritten batch. All other members
-    /// of this state are empty.
-    /// </summary>
-    /// <remarks>The same state is passed twice: <c>old</c> for the counts, <c>next</c> for the empty members.</remarks>
-    public StoreState CountsSoFar => _batch.Counts.ApplyTo(next: _earlierCounts, old: _earlierCounts);
-
-    /// <summary>Writes an entry.</summary>
-    /// <param name="entry">The entry.</param>
-    /// <param name="orderedAt">For a tombstone, the time from which its retention counts.</param>
-    /// <param name="existing">The existing row, if the caller knows it.</param>
-    public void Put(Entry entry, DateTimeOffset orderedAt, ExistingRow existing = default)
+    /// <summary>The counts and the digest of all entries so far. All other members of this state are empty.</summary>
+    public StoreState CountsSoFar
     {
-        _batch.Put(entry, orderedAt, existing);
-        if (_batch.Bytes >= MaxBatchBytes)
+        get
         {
-            WriteFullBatch();
+            _table.Publish(_recent.State);
+            return _recent.State;
         }
     }
 
-    public void Remove(string key) => _batch.Remove(key);
+    /// <summary>Writes the first entry of a key.</summary>
+    public void Add(DatedEntry dated)
+    {
+        _table.Put(dated.Entry, dated.OrderedAt, present: null);
+        WriteIfFull();
+    }
+
+    /// <summary>Writes an entry. The retention of a tombstone counts from <paramref name="orderedAt"/>.</summary>
+    public void Put(Entry entry, DateTimeOffset orderedAt)
+    {
+        _table.Put(entry, orderedAt);
+        WriteIfFull();
+    }
+
+    public void Remove(string key)
+    {
+        if (_table.ReadMetadata(key) is { } present)
+        {
+            _table.Remove(key, present);
+        }
+    }
+
+    public Entry? Read(string key) => _table.Read(key);
 
     /// <summary>Returns the sequence of a key's entry; 0 if there is none.</summary>
-    public long SequenceOf(string key) => _batch.Find(key)?.Version.Sequence ?? 0;
+    public long SequenceOf(string key) => _table.ReadMetadata(key)?.Version.Sequence ?? 0;
 
     /// <summary>Completes the store.</summary>
     /// <param name="id">The id of the new store.</param>
@@ -67,30 +77,32 @@ internal sealed class StoreBuilder : IDisposable
     /// </param>
     public StoreState Finish(Guid id, StoreState state)
     {
-        state = _batch.Counts.ApplyTo(state, _earlierCounts) with { Digest = state.Digest };
-        foreach (Batch pending in state.Pending)
-        {
-            _batch.PutPending(pending);
-        }
-
-        MetaRows.WriteAll(new RowWriter(), _batch.PutMeta, _options.ClusterId, id, state);
-        _batch.Write();
+        state = new EntryCounts().ApplyTo(state, CountsSoFar) with { Digest = state.Digest };
+        WriteTable();
+        using var rows = new RowBatch(_rocksDb);
+        state.Pending.ForEach(rows.PutPending);
+        MetaRows.Write(rows.PutMeta, _options.ClusterId, id, state);
+        rows.Write();
         _rocksDb.FsyncWal();
-        _directory.CreateDurableWatermark(_rocksDb.Sequence);
+        _directory.Watermark.Open(_rocksDb.Sequence);
         return state;
     }
 
-    public void Dispose()
+    public void Dispose() => _rocksDb.Dispose();
+
+    private void WriteIfFull()
     {
-        _batch.Dispose();
-        _rocksDb.Dispose();
+        if (_recent.Table.Bytes >= _rocksDb.Budget.TableBytes)
+        {
+            WriteTable();
+        }
     }
 
-    private void WriteFullBatch()
+    private void WriteTable()
     {
-        _earlierCounts = CountsSoFar;
-        _batch.Write();
-        _batch.Dispose();
-        _batch = new RowBatch(_rocksDb, _reusedMetadata);
+        using var rows = new RowBatch(_rocksDb);
+        rows.PutTable(_recent.Freeze());
+        rows.Write();
+        _recent.Table.DropFrozen();
     }
 }

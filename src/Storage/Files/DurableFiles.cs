@@ -136,7 +136,12 @@ internal static partial class DurableFiles
     /// <param name="file">The open file.</param>
     /// <param name="name">Its name in errors.</param>
     /// <exception cref="IOException">The fsync has failed.</exception>
-    public static void Fsync(SafeFileHandle file, string name)
+    public static void Fsync(SafeFileHandle file, string name) => Fsync(file, name, FsyncDescriptor);
+
+    /// <summary>The same without the file's times. Overwritten blocks then need no journal of the file system.</summary>
+    public static void FsyncData(SafeFileHandle file, string name) => Fsync(file, name, FsyncDataOfDescriptor);
+
+    private static void Fsync(SafeFileHandle file, string name, Func<SafeFileHandle, int> systemCall)
     {
         if (!OperatingSystem.IsLinux())
         {
@@ -144,7 +149,7 @@ internal static partial class DurableFiles
             return;
         }
 
-        if (FsyncDescriptor(file) != 0 && Marshal.GetLastPInvokeError() is not (InvalidArgument or NotSupported))
+        if (systemCall(file) != 0 && Marshal.GetLastPInvokeError() is not (InvalidArgument or NotSupported))
         {
             throw LastError(name);
         }
@@ -169,6 +174,10 @@ internal static partial class DurableFiles
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
     private static partial int FsyncDescriptor(SafeFileHandle file);
+
+    [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
+    private static partial int FsyncDataOfDescriptor(SafeFileHandle file);
 
     [LibraryImport("libc", EntryPoint = "opendir", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]

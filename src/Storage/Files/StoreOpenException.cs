@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Stores;
+
 namespace Diststore.Storage.Files;
 
 /// <summary>The reason why a data directory was not opened.</summary>
@@ -18,7 +20,7 @@ public enum StoreOpenProblem
     /// <summary>The store is inconsistent, or an earlier process found it damaged.</summary>
     Corrupt = 4,
 
-    /// <summary>RocksDB's write-ahead log or manifest has lost its end, so writes are missing.</summary>
+    /// <summary>A log or RocksDB's manifest has lost its end, so writes are missing.</summary>
     Truncated = 5,
 
     /// <summary>The disk is full. The store can be opened when there is space again.</summary>
@@ -47,7 +49,9 @@ public sealed class StoreOpenException(StoreOpenProblem problem, string message,
 
     /// <summary>Returns true for the codes of a full disk and an exhausted quota on Linux, and on Windows.</summary>
     internal static bool IsDiskFull(Exception error) =>
-        error is IOException { HResult: 28 or 122 or unchecked((int)0x80070070) };
+        error
+            is IOException { HResult: 28 or 122 or unchecked((int)0x80070070) }
+                or StoreFailedException { IsDiskFull: true };
 
     /// <summary>Creates the exception for a data directory that another process has locked.</summary>
     internal static StoreOpenException InUse(string path, Exception error) =>

@@ -1,15 +1,17 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
 using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
+using Diststore.Storage.Recent;
 using Diststore.Storage.Rows;
 
 namespace Diststore.Storage.Reads;
 
 /// <summary>
-/// Reads the entries of given keys. A read tries the store's <see cref="EntryCache"/>, then the memory of RocksDB, and
-/// then the disk. Thread-safe.
+/// Reads the entries of given keys. A read tries <see cref="RecentWrites"/>, the <see cref="EntryCache"/>, the memory of
+/// RocksDB, and then the disk. Thread-safe.
 /// </summary>
 internal sealed class EntryReader : IDisposable
 {
@@ -31,12 +33,14 @@ internal sealed class EntryReader : IDisposable
     private readonly ReadThreads _headerReads;
     private readonly RocksDatabase _rocksDb;
     private readonly EntryRows _entryRows;
+    private readonly RecentWrites _recent;
     private readonly EntryCache _cache;
 
-    public EntryReader(RocksDatabase rocksDb, EntryRows entries, EntryCache cache, string nodeName)
+    public EntryReader(RocksDatabase rocksDb, RecentWrites recent, EntryCache cache, string nodeName)
     {
         _rocksDb = rocksDb;
-        _entryRows = entries;
+        _recent = recent;
+        _entryRows = new EntryRows(rocksDb);
         _cache = cache;
         _entryReads = new ReadThreads($"store-read {nodeName}", EntryReadThreads);
         _singleFlight = new SingleFlightReads(_entryReads, (family, key) =>
@@ -46,7 +50,7 @@ internal sealed class EntryReader : IDisposable
     }
 
     public ValueTask<Entry?> ReadAsync(string key) =>
-        _cache.TryGet(key, out Entry? entry)
+        TryGetKnown(key, out Entry? entry)
             ? new ValueTask<Entry?>(entry)
             : ReadFromRocksDbAsync(ColumnFamily.Entries, key);
 
@@ -55,32 +59,13 @@ internal sealed class EntryReader : IDisposable
     /// </summary>
     public KeyState Read(string key, bool needsValue)
     {
-        if (needsValue)
+        if (needsValue || _recent.TryFind(key, out _))
         {
-            return KeyState.Of(_cache.TryGet(key, out Entry? entry) ? entry : ReadFromDisk(ColumnFamily.Entries, key));
+            return KeyState.Of(TryGetKnown(key, out Entry? entry) ? entry : ReadFromDisk(ColumnFamily.Entries, key));
         }
 
-        return ReadRow(key, options: null);
-    }
-
-    /// <summary>
-    /// Reads a key like <see cref="Read(string, bool)"/>, but from a snapshot, and so without the caches.
-    /// </summary>
-    public KeyState Read(string key, bool needsValue, Snapshot snapshot)
-    {
-        var options = new RocksDbReadOptions(snapshot);
-        return needsValue
-            ? KeyState.Of(_entryRows.Read(key, RowFormat.EncodeKey(key), options))
-            : ReadRow(key, options);
-    }
-
-    private KeyState ReadRow(string key, RocksDbReadOptions? options)
-    {
-        EntryOrHeader stored = _rocksDb.Get(
-            ColumnFamily.Entries,
-            RowFormat.EncodeKey(key),
-            row => RowFormat.Read(key, row),
-            options
+        EntryOrHeader stored = _rocksDb.Get(ColumnFamily.Entries, RowFormat.EncodeKey(key), row =>
+            RowFormat.Read(key, row)
         );
         return stored.Header is null ? KeyState.Of(stored.Entry) : new KeyState(stored.Header, Value: null);
     }
@@ -91,7 +76,7 @@ internal sealed class EntryReader : IDisposable
     /// </summary>
     public bool TryRead(string key, out Entry? entry)
     {
-        if (_cache.TryGet(key, out entry))
+        if (TryGetKnown(key, out entry))
         {
             return true;
         }
@@ -125,12 +110,12 @@ internal sealed class EntryReader : IDisposable
         long bytes = 0;
         for (int i = 0; i < entries.Length; i++)
         {
-            if (!_cache.TryGet(keys[i], out entries[i]))
+            if (!TryGetKnown(keys[i], out entries[i]))
             {
                 return ReadManyFromRocksDbAsync(keys, maxBytes);
             }
 
-            bytes += entries[i]!.SizeBytes;
+            bytes += entries[i]?.SizeBytes ?? 0;
             if (bytes > maxBytes && i > 0)
             {
                 return new ValueTask<ManyEntries>(new ManyEntries(entries[..i]));
@@ -163,7 +148,7 @@ internal sealed class EntryReader : IDisposable
         long uncachedBytes = 0;
         for (int i = 0; i < entries.Length; i++)
         {
-            if (headers[i] is not { } header || _cache.TryGet(keys[i], out entries[i]))
+            if (headers[i] is not { } header || TryGetKnown(keys[i], out entries[i]))
             {
                 continue;
             }
@@ -204,12 +189,21 @@ internal sealed class EntryReader : IDisposable
 
     private ManyEntries ReadSnapshot(IReadOnlyList<string> keys, long maxBytes)
     {
-        using Snapshot snapshot = _rocksDb.Snapshot();
-        var options = new RocksDbReadOptions(snapshot);
-        int count = CountThatFit(keys, key => SizeBytes(ReadRow(key, options).Header), maxBytes);
-        return new ManyEntries([
-            .. keys.Take(count).Select(key => _entryRows.Read(key, RowFormat.EncodeKey(key), options)),
-        ]);
+        using StoreView view = _recent.OpenView();
+        int count = CountThatFit(keys, key => SizeBytes(view.ReadHeader(key)), maxBytes);
+        return new ManyEntries([.. keys.Take(count).Select(key => view.Read(key))]);
+    }
+
+    // A caller that misses here may read RocksDB at any later time, because that then has at least the present entry.
+    private bool TryGetKnown(string key, out Entry? entry)
+    {
+        if (_recent.TryFind(key, out TableRow row))
+        {
+            entry = row.ToEntry(key);
+            return true;
+        }
+
+        return _cache.TryGet(key, out entry);
     }
 
     // The size of the entry, including its value.
@@ -309,46 +303,37 @@ internal sealed class EntryReader : IDisposable
 
     // Reads from RocksDB's memory on the caller's thread. Returns false if the read needs the disk, or if the value is
     // longer than MaxCallerThreadBytes.
+    [SkipLocalsInit]
     private bool TryReadFromMemory(ColumnFamily family, string key, out Entry? entry)
     {
-        byte[] rented = ArrayPool<byte>.Shared.Rent(Encoding.UTF8.GetMaxByteCount(key.Length));
-        try
-        {
-            int generation = _cache.GenerationOf(key);
-            ReadOnlySpan<byte> encodedKey = rented.AsSpan(0, Encoding.UTF8.GetBytes(key, rented));
-            bool isRead = _entryRows.TryReadFromMemory(family, key, encodedKey, MaxCallerThreadBytes, out entry);
-            entry = isRead ? OfferToCache(family, entry, generation) : null;
-            return isRead;
-        }
-        finally
-        {
-            ArrayPool<byte>.Shared.Return(rented);
-        }
+        int generation = _cache.GenerationOf(key);
+        ReadOnlySpan<byte> encodedKey = RowFormat.EncodeKey(key, stackalloc byte[RowFormat.UsualKeyBytes]);
+        bool isRead = _entryRows.TryReadFromMemory(family, key, encodedKey, MaxCallerThreadBytes, out entry);
+        entry = isRead ? OfferToCache(family, entry, generation) : null;
+        return isRead;
     }
 
+    [SkipLocalsInit]
     private bool TryReadHeaderFromMemory(string key, out EntryHeader? header)
     {
+        if (_recent.TryFind(key, out TableRow recent))
+        {
+            header = recent.ToHeader(key);
+            return true;
+        }
+
         if (_cache.TryGet(key, out Entry? entry))
         {
             header = EntryHeader.Of(entry);
             return true;
         }
 
-        byte[] rented = ArrayPool<byte>.Shared.Rent(Encoding.UTF8.GetMaxByteCount(key.Length));
-        try
-        {
-            ReadOnlySpan<byte> encodedKey = rented.AsSpan(0, Encoding.UTF8.GetBytes(key, rented));
-            return _rocksDb.TryGetFromMemory(
-                ColumnFamily.Entries,
-                encodedKey,
-                row => RowFormat.ReadEntryWithoutValue(key, row),
-                out header
-            );
-        }
-        finally
-        {
-            ArrayPool<byte>.Shared.Return(rented);
-        }
+        return _rocksDb.TryGetFromMemory(
+            ColumnFamily.Entries,
+            RowFormat.EncodeKey(key, stackalloc byte[RowFormat.UsualKeyBytes]),
+            row => RowFormat.ReadEntryWithoutValue(key, row),
+            out header
+        );
     }
 
     private Entry? ReadFromDisk(ColumnFamily family, string key)

@@ -1,3 +1,4 @@
+using Diststore.Storage.Recent;
 using Diststore.Storage.Rows;
 
 namespace Diststore.Storage.Reads;
@@ -5,7 +6,7 @@ namespace Diststore.Storage.Reads;
 /// <summary>
 /// The time below which a part of the expiry index has no rows. <see cref="StoreScanner.ReadExpired"/> begins its scans
 /// at this watermark. Otherwise each scan would step over deleted rows that RocksDB has not yet compacted.
-/// <see cref="RowBatch"/> lowers the watermark before new rows become visible. A finished scan raises the watermark to
+/// <see cref="TableWriter"/> lowers the watermark before new rows become visible. A finished scan raises the watermark to
 /// the time of the first row found. But the watermark never passes a row that was written during the scan, because the
 /// scan's snapshot may lack that row. Thread-safe, for one scan at a time.
 /// </summary>

@@ -4,16 +4,17 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Storage.Bindings;
+using Diststore.Storage.Recent;
 using Diststore.Storage.Rows;
 using Diststore.Storage.Writes;
 
 namespace Diststore.Storage.Reads;
 
 /// <summary>
-/// Reads ranges of rows from RocksDB, one page or step a call. <see cref="IStore"/> describes the results. The caller
+/// Reads ranges of rows, one page or step a call. <see cref="IStore"/> describes the results. The caller
 /// must keep the database open with <see cref="RocksDatabase.Enter"/>. Thread-safe.
 /// </summary>
-internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
+internal sealed class StoreScanner(RocksDatabase rocksDb, RecentWrites recent)
 {
     // The most bytes that ScanLocalOnly and ScanHeaders read for one page. A limit on the number of rows is not enough,
     // because the row of a local-only entry includes the value, however long.
@@ -36,7 +37,7 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
         long pageBytes = 0;
         long readBytes = 0;
         using RowIterator rows = rocksDb.Scan(ColumnFamily.Local);
-        for (SeekPast(rows, after); rows.IsValid; rows.Next())
+        for (rows.Seek(FirstKeyAfter(after)); rows.IsValid; rows.Next())
         {
             if (lastAllowedKey is not null && rows.Key.SequenceCompareTo(lastAllowedKey) > 0)
             {
@@ -61,11 +62,9 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
         ImmutableArray<Entry>.Builder entries = ImmutableArray.CreateBuilder<Entry>();
         long pageBytes = 0;
         bool hasMore = false;
-        using Snapshot snapshot = rocksDb.Snapshot();
-        StoreState state = rocksDb.StateOf(snapshot); // consistent with the page
-        RocksDbReadOptions options = ScanOptions(snapshot);
-        using RowIterator rows = rocksDb.Scan(ColumnFamily.Entries, snapshot);
-        for (SeekPast(rows, scan.After); rows.IsValid; rows.Next())
+        using StoreView view = recent.OpenView();
+        using EntryIterator rows = view.ScanEntries();
+        for (rows.Seek(FirstKeyAfter(scan.After)); rows.IsValid; rows.Next())
         {
             if (!scan.Tombstones && RowFormat.IsTombstone(rows.Row))
             {
@@ -79,21 +78,21 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
                 break;
             }
 
-            Entry entry = entryRows.Read(RowFormat.DecodeText(rows.Key), rows.Key, rows.Row, options);
+            Entry entry = view.ReadCurrent(rows);
             entries.Add(entry);
             pageBytes += entry.SizeBytes;
         }
 
-        return new KeyPage(entries.DrainToImmutable(), hasMore, state.Applied, state.CompactedThrough);
+        return new KeyPage(entries.DrainToImmutable(), hasMore, view.State.Applied, view.State.CompactedThrough);
     }
 
     public HeaderPage ScanHeaders(HeaderScan scan)
     {
-        using Snapshot snapshot = rocksDb.Snapshot();
-        return ScanHeaders(scan, snapshot);
+        using StoreView view = recent.OpenView();
+        return ScanHeaders(scan, view);
     }
 
-    public HeaderPage ScanHeaders(HeaderScan scan, Snapshot snapshot)
+    public HeaderPage ScanHeaders(HeaderScan scan, StoreView view)
     {
         ImmutableArray<EntryHeader>.Builder headers = ImmutableArray.CreateBuilder<EntryHeader>();
         byte[] prefix = RowFormat.EncodeKey(scan.Prefix);
@@ -103,9 +102,9 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
         long readBytes = 0;
         int scannedRows = 0;
         List<string> tombstones = []; // the keys that were read since the last live one
-        StoreState state = rocksDb.StateOf(snapshot);
-        using RowIterator rows = rocksDb.Scan(ColumnFamily.Entries, snapshot);
-        SeekPast(rows, scan.After, firstKey);
+        using EntryIterator rows = view.ScanEntries();
+        byte[] nextKey = FirstKeyAfter(scan.After);
+        rows.Seek(nextKey.AsSpan().SequenceCompareTo(firstKey) > 0 ? nextKey : firstKey);
         while (rows.IsValid && rows.Key.StartsWith(prefix))
         {
             bool isPageFull = headers.Count >= scan.MaxKeys || (headers.Count > 0 && pageBytes >= scan.MaxBytes);
@@ -120,11 +119,11 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
             if (RowFormat.IsTombstone(rows.Row))
             {
                 tombstones.Add(lastKey);
-                SkipTombstones(rows, lastKey, snapshot);
+                SkipTombstones(rows, lastKey, view);
                 continue;
             }
 
-            EndRange(tombstones, snapshot);
+            EndRange(tombstones, view);
             EntryHeader header = RowFormat.ReadEntryWithoutValue(lastKey, rows.Row);
             if (scan.NotExpiredAt is not { } now || !header.HasExpired(now))
             {
@@ -139,15 +138,15 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
 
         HeaderPage EndPage(string? next)
         {
-            EndRange(tombstones, snapshot);
-            return new HeaderPage(headers.DrainToImmutable(), next, state.Applied, scannedRows);
+            EndRange(tombstones, view);
+            return new HeaderPage(headers.DrainToImmutable(), next, view.State.Applied, scannedRows);
         }
     }
 
     // Moves behind the current tombstone, or to the end of its known range.
-    private void SkipTombstones(RowIterator rows, string key, Snapshot snapshot)
+    private void SkipTombstones(EntryIterator rows, string key, StoreView view)
     {
-        if (rocksDb.TombstoneRanges.FindEnd(key, snapshot.Sequence) is { } end)
+        if (recent.TombstoneRanges.FindEnd(key, view.Stamp) is { } end)
         {
             rows.Seek(RowFormat.EncodeKey(end));
         }
@@ -157,11 +156,11 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
         }
     }
 
-    private void EndRange(List<string> tombstones, Snapshot snapshot)
+    private void EndRange(List<string> tombstones, StoreView view)
     {
         if (tombstones.Count >= MinTombstonesInRange)
         {
-            rocksDb.TombstoneRanges.Add(tombstones[0], tombstones[^1], snapshot.Sequence);
+            recent.TombstoneRanges.Add(tombstones[0], tombstones[^1], view.Stamp);
         }
 
         tombstones.Clear();
@@ -172,12 +171,10 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
         ImmutableArray<Entry>.Builder entries = ImmutableArray.CreateBuilder<Entry>();
         long pageBytes = 0;
         bool hasMore = false;
-        using Snapshot snapshot = rocksDb.Snapshot();
-        StoreState state = rocksDb.StateOf(snapshot);
-        RocksDbReadOptions options = ScanOptions(snapshot);
-        EpochHistory epochs = EpochsOf(options);
+        using StoreView view = recent.OpenView();
+        StoreState state = view.State;
         long appliedSequence = state.Applied.Sequence;
-        foreach (IndexedChange change in ChangesBetween(since, appliedSequence, snapshot))
+        foreach (IndexedChange change in ChangesAfter(since, view))
         {
             hasMore = entries.Count > 0 && pageBytes >= maxBytes;
             if (hasMore)
@@ -185,7 +182,7 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
                 break;
             }
 
-            Entry? entry = entryRows.Read(change.Key, RowFormat.EncodeKey(change.Key), options);
+            Entry? entry = view.Read(change.Key, isOfScan: true);
             if (entry is null)
             {
                 throw rocksDb.Fail(
@@ -205,7 +202,7 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
             through,
             IsComplete: !hasMore,
             state.Applied,
-            epochs,
+            state.Epochs,
             state.CompactedThrough,
             state.Idempotency.ExpiredThrough,
             state.ShortIdempotency.ExpiredThrough
@@ -217,11 +214,10 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
         ImmutableArray<IndexedChange>.Builder found = ImmutableArray.CreateBuilder<IndexedChange>();
         long pageBytes = 0;
         bool hasMore = false;
-        using Snapshot snapshot = rocksDb.Snapshot();
-        StoreState state = rocksDb.StateOf(snapshot);
-        EpochHistory epochs = EpochsOf(ScanOptions(snapshot));
+        using StoreView view = recent.OpenView();
+        StoreState state = view.State;
         long appliedSequence = state.Applied.Sequence;
-        foreach (IndexedChange change in ChangesBetween(since, appliedSequence, snapshot))
+        foreach (IndexedChange change in ChangesAfter(since, view))
         {
             hasMore = found.Count >= maxRows || pageBytes >= ChangeIndexPage.MaxBytes;
             if (hasMore)
@@ -239,85 +235,135 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
             through,
             IsComplete: !hasMore,
             state.Applied,
-            epochs,
+            state.Epochs,
             state.CompactedThrough
         );
     }
 
-    public unsafe List<EntryHeader> ReadExpired(DateTimeOffset now, int limit, TaskKind kind)
+    public List<EntryHeader> ReadExpired(DateTimeOffset now, int limit, TaskKind kind)
     {
         lock (_expiryScanLock)
         {
+            ExpiryScanWatermark watermark = recent.ExpiryWatermarks[(int)kind];
+            long startTicks = watermark.BeginScan();
+            using StoreView view = recent.OpenView();
+            (List<(long Ticks, string Key)> due, long firstStored) = ReadDue(
+                view,
+                kind,
+                startTicks,
+                now.UtcTicks,
+                limit
+            );
+            (List<TableRow> recentDue, long firstRecent) = view.Recent.FindDue(kind, now.UtcTicks);
+            watermark.Raise(Math.Min(firstStored, firstRecent));
+            due.AddRange(
+                recentDue
+                    .OrderBy(static row => RowFormat.ReadExpiryTicks(row.Row))
+                    .Take(limit)
+                    .Select(static row => (RowFormat.ReadExpiryTicks(row.Row), RowFormat.DecodeText(row.Key)))
+            );
+
             var headers = new List<EntryHeader>();
             int characters = 0;
-            long firstRowTicks = long.MaxValue;
-            ExpiryScanWatermark expiryWatermark = rocksDb.ExpiryWatermarks[(int)kind];
-            long startTicks = expiryWatermark.BeginScan();
-            using Snapshot snapshot = rocksDb.Snapshot();
-            RocksDbReadOptions options = ScanOptions(snapshot);
-            byte nextKind = (byte)(kind + 1);
-            using RowIterator rows = rocksDb.Scan(ColumnFamily.Expiries, snapshot, end: &nextKind);
-            RowWriter start = new RowWriter().Byte((byte)kind).Long(Math.Max(startTicks, 0));
-            for (rows.Seek(start.Written); headers.Count < limit && rows.IsValid; rows.Next())
+            foreach (
+                (_, string key) in due.OrderBy(static row => row.Ticks).ThenBy(static row => row.Key, KeyOrder.Instance)
+            )
             {
-                var indexKey = new RowReader(rows.Key[1..]);
-                long expiryTicks = indexKey.Long();
-                firstRowTicks = Math.Min(firstRowTicks, expiryTicks);
-                if (expiryTicks > now.UtcTicks || characters >= KeyRules.MaxCharactersPerStep)
+                if (headers.Count == limit || characters >= KeyRules.MaxCharactersPerStep)
                 {
                     break;
                 }
 
-                string key = RowFormat.DecodeText(indexKey.Rest);
-                EntryHeader? header = rocksDb.Get(
-                    ColumnFamily.Entries,
-                    indexKey.Rest,
-                    row => RowFormat.ReadEntryWithoutValue(key, row),
-                    options
+                headers.Add(
+                    view.ReadHeader(key, isOfScan: true)
+                        ?? throw rocksDb.Fail(
+                            "reading what expired",
+                            $"the expiry index names '{SystemKeys.NameOf(key)}', which has no entry",
+                            isDamage: true
+                        )
                 );
-                if (header is null)
-                {
-                    throw rocksDb.Fail(
-                        "reading what expired",
-                        $"the expiry index names '{SystemKeys.NameOf(key)}', which has no entry",
-                        isDamage: true
-                    );
-                }
-
-                headers.Add(header);
                 characters += key.Length;
             }
 
-            expiryWatermark.Raise(firstRowTicks);
             return headers;
         }
     }
 
-    // Reads at most `limit` rows, and seeks at most twice in each group of lengths.
-    public unsafe List<string> ReadLongest(byte type, string prefix, int limit, Snapshot snapshot)
+    // Returns the first due rows of RocksDB's expiry index that no recent row hides, and the time of the first such row,
+    // due or not.
+    private unsafe (List<(long Ticks, string Key)> Due, long FirstTicks) ReadDue(
+        StoreView view,
+        TaskKind kind,
+        long startTicks,
+        long nowTicks,
+        int limit
+    )
     {
-        List<string> keys = [];
+        List<(long Ticks, string Key)> due = [];
+        int characters = 0;
+        byte nextKind = (byte)(kind + 1);
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Expiries, view.Snapshot, end: &nextKind);
+        rows.Seek(new RowWriter().Byte((byte)kind).Long(Math.Max(startTicks, 0)).Written);
+        for (; due.Count < limit && characters < KeyRules.MaxCharactersPerStep && rows.IsValid; rows.Next())
+        {
+            var indexKey = new RowReader(rows.Key[1..]);
+            long ticks = indexKey.Long();
+            if (ticks > nowTicks)
+            {
+                return (due, due is [var first, ..] ? first.Ticks : ticks);
+            }
+
+            if (!view.Recent.Contains(indexKey.Rest))
+            {
+                due.Add((ticks, RowFormat.DecodeText(indexKey.Rest)));
+                characters += due[^1].Key.Length;
+            }
+        }
+
+        return (due, due is [var earliest, ..] ? earliest.Ticks : long.MaxValue);
+    }
+
+    // Of RocksDB's index, reads at most `limit` rows that are not hidden, and seeks at most twice in each group of lengths.
+    public unsafe List<string> ReadLongest(byte type, string prefix, int limit, StoreView view)
+    {
+        List<(byte Group, string Key)> found = [];
         byte[] encodedPrefix = RowFormat.EncodeKey(prefix);
         var start = new RowWriter();
         byte nextType = (byte)(type + 1);
-        using RowIterator rows = rocksDb.Scan(ColumnFamily.Lengths, snapshot, end: &nextType);
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Lengths, view.Snapshot, end: &nextType);
         rows.Seek([type]);
-        while (keys.Count < limit && rows.IsValid)
+        while (found.Count < limit && rows.IsValid)
         {
             ReadOnlySpan<byte> key = rows.Key[2..];
             if (key.StartsWith(encodedPrefix))
             {
-                keys.Add(RowFormat.DecodeText(key));
+                if (!view.Recent.Contains(key))
+                {
+                    found.Add((rows.Key[1], RowFormat.DecodeText(key)));
+                }
+
                 rows.Next();
                 continue;
             }
 
             bool isBeforePrefix = key.SequenceCompareTo(encodedPrefix) < 0;
             int group = isBeforePrefix ? rows.Key[1] : rows.Key[1] + 1;
-            rows.Seek(RowFormat.LengthKey(start, new LengthClass(type, (byte)group), prefix).Written);
+            rows.Seek(RowFormat.LengthKey(start, new LengthClass(type, (byte)group), encodedPrefix).Written);
         }
 
-        return keys;
+        found.AddRange(
+            view.Recent.OfLengthType(type)
+                .Where(one => one.Row.Key.StartsWith(encodedPrefix))
+                .Select(static one => (one.Length.Group, RowFormat.DecodeText(one.Row.Key)))
+        );
+        return
+        [
+            .. found
+                .OrderBy(static one => one.Group)
+                .ThenBy(static one => one.Key, KeyOrder.Instance)
+                .Take(limit)
+                .Select(static one => one.Key),
+        ];
     }
 
     // Returns the oldest tombstones that were ordered before `orderedBefore` and whose sequence is below `keepFrom`. A
@@ -406,46 +452,40 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
         || scannedRows >= MaxScannedRowsPerStep
         || scannedKeyBytes >= KeyRules.MaxCharactersPerStep;
 
-    // Moves to the first row whose key is greater than `after`, and not less than `first`.
-    private static void SeekPast(RowIterator rows, string? after, ReadOnlySpan<byte> first = default)
-    {
-        byte[]? afterKey = after is null ? null : RowFormat.EncodeKey(after);
-        if (afterKey is null || afterKey.AsSpan().SequenceCompareTo(first) < 0)
-        {
-            rows.Seek(first);
-            return;
-        }
-
-        rows.Seek(afterKey);
-        if (rows.IsValid && rows.Key.SequenceEqual(afterKey))
-        {
-            rows.Next();
-        }
-    }
-
-    private static RocksDbReadOptions ScanOptions(Snapshot snapshot) => new(snapshot, fillCache: false);
+    // Returns the lowest key that is greater than `after`.
+    private static byte[] FirstKeyAfter(string? after) => after is null ? [] : RowFormat.EncodeKey(after + '\0');
 
     // Rows above the applied sequence are left out, because they belong to a learner's unfinished sync.
-    private IEnumerable<IndexedChange> ChangesBetween(long since, long applied, Snapshot snapshot)
+    private IEnumerable<IndexedChange> ChangesAfter(long since, StoreView view)
     {
-        using RowIterator rows = rocksDb.Scan(ColumnFamily.Changes, snapshot);
-        for (SeekNumber(rows, since < 0 ? 0 : since + 1); since < applied && rows.IsValid; rows.Next())
+        long applied = view.State.Applied.Sequence;
+        long lastStored = view.Recent.FirstChange - 1 ?? applied;
+        if (since < lastStored)
         {
-            // In an index, the key of a row ends with the key of the entry.
-            var indexKey = new RowReader(rows.Key);
-            long sequence = indexKey.Long();
-            if (sequence > applied)
+            using RowIterator rows = rocksDb.Scan(ColumnFamily.Changes, view.Snapshot);
+            for (SeekNumber(rows, since < 0 ? 0 : since + 1); rows.IsValid; rows.Next())
             {
-                break;
-            }
+                // In an index, the key of a row ends with the key of the entry.
+                var indexKey = new RowReader(rows.Key);
+                long sequence = indexKey.Long();
+                if (sequence > lastStored)
+                {
+                    break;
+                }
 
-            yield return new(sequence, RowFormat.DecodeText(indexKey.Rest));
+                if (!view.Recent.Contains(indexKey.Rest))
+                {
+                    yield return new(sequence, RowFormat.DecodeText(indexKey.Rest));
+                }
+            }
+        }
+
+        foreach (TableRow row in view.Recent.ChangesAfter(since))
+        {
+            yield return new(RowFormat.ReadSequence(row.Row), RowFormat.DecodeText(row.Key));
         }
     }
 
     // Seeks in an index whose keys begin with a sequence.
     private static void SeekNumber(RowIterator rows, long number) => rows.Seek(new RowWriter().Long(number).Written);
-
-    private EpochHistory EpochsOf(RocksDbReadOptions options) =>
-        rocksDb.Get(ColumnFamily.Meta, MetaRows.Epochs, MetaRows.ReadEpochs, options) ?? EpochHistory.Empty;
 }

@@ -1,11 +1,12 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Storage.Recent;
 
 namespace Diststore.Storage.Reads;
 
 /// <summary>
 /// Remembers the ranges of keys in which a scan has found only tombstones, so that later scans skip them. Otherwise
 /// each scan would pay for the deletes of the last hour. A new key splits its range, and its delete joins the halves
-/// again. Sequences are those of RocksDB. Thread-safe.
+/// again. A sequence here is a <see cref="RecentWrites.Stamp"/>. Thread-safe.
 /// </summary>
 internal sealed class TombstoneRanges
 {

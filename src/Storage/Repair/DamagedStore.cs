@@ -5,6 +5,7 @@ using Diststore.Core.Model.Stores;
 using Diststore.Storage.Backups;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
+using Diststore.Storage.Redo;
 using Diststore.Storage.Rows;
 
 namespace Diststore.Storage.Repair;
@@ -17,19 +18,19 @@ namespace Diststore.Storage.Repair;
 internal sealed class DamagedStore : IDisposable
 {
     private readonly RocksDbHandle _db;
-    private readonly Lazy<ILookup<string, Entry>> _pendingEntriesByKey;
+    private readonly Lazy<ILookup<string, LoggedEntry>> _pendingEntriesByKey;
 
-    private DamagedStore(RocksDbHandle db, long requiredRocksDbSequence)
+    private DamagedStore(RocksDbHandle db, string path, DurableWatermark watermark)
     {
         _db = db;
-        State = ReadState(isWalCut: db.Sequence < requiredRocksDbSequence);
-        _pendingEntriesByKey = new Lazy<ILookup<string, Entry>>(IndexPendingEntries);
+        State = ReadState(path, watermark);
+        _pendingEntriesByKey = new Lazy<ILookup<string, LoggedEntry>>(IndexPendingEntries);
     }
 
     /// <summary>The store's id; empty if it cannot be read.</summary>
     public Guid Id { get; private set; }
 
-    /// <summary>The store's state, as far as it can be read.</summary>
+    /// <summary>The store's <see cref="RedoneState.Last"/> state, as far as it can be read.</summary>
     public StoreState State { get; }
 
     /// <summary>
@@ -39,8 +40,11 @@ internal sealed class DamagedStore : IDisposable
     /// </summary>
     public IReadOnlyList<Batch> AppliedBatches { get; private set; } = [];
 
+    /// <summary>The batches that the store has applied, and that only the redo log has.</summary>
+    public IReadOnlyList<Batch> RedoneBatches { get; private set; } = [];
+
     /// <summary>
-    /// True if the state could be read, RocksDB's write-ahead log is complete, and the pending batches reach the
+    /// True if the state could be read, both logs are complete, and the pending batches reach the
     /// recorded end of the replicated log.
     /// </summary>
     public bool IsLogIntact { get; private set; }
@@ -52,14 +56,14 @@ internal sealed class DamagedStore : IDisposable
     public static DamagedStore Open(string path, long blockCacheBytes)
     {
         using DataDirectory directory = DataDirectory.Acquire(path);
-        (long requiredRocksDbSequence, bool isManifestCut) = directory.ReadWatermark();
+        DurableWatermark watermark = directory.Watermark.Read();
         RocksDbHandle? db = RocksDbHandle.TryOpenReadOnly(path, blockCacheBytes);
         if (db is null && RocksDbRepair.PointToManifest(path))
         {
             db = RocksDbHandle.TryOpenReadOnly(path, blockCacheBytes);
         }
 
-        bool lacksWrites = db is not null && (isManifestCut || db.Sequence < requiredRocksDbSequence);
+        bool lacksWrites = db is not null && (watermark.IsManifestCut || db.Sequence < watermark.Sequence);
         bool mayRecoverWrites = lacksWrites && !RocksDbRepair.HasRun(path);
         if (db is null || mayRecoverWrites)
         {
@@ -68,12 +72,12 @@ internal sealed class DamagedStore : IDisposable
             db = RocksDbHandle.Open(path, blockCacheBytes, isReadOnly: true);
         }
 
-        return new DamagedStore(db, requiredRocksDbSequence);
+        return new DamagedStore(db, path, watermark);
     }
 
     public ReadableRows Rows(ColumnFamily family) => new(_db, family);
 
-    /// <summary>Returns the readable rows of the change index after a sequence.</summary>
+    /// <summary>Returns the readable rows of the change index after a sequence, and then the changes that it lacks.</summary>
     public IEnumerable<KeyVersion> ReadIndex(long after)
     {
         byte[] firstKey = new RowWriter().Long(after + 1).Written.ToArray();
@@ -81,6 +85,18 @@ internal sealed class DamagedStore : IDisposable
         while (rows.MoveNext())
         {
             yield return ParseIndexKey(rows.Key);
+        }
+
+        foreach (
+            LoggedEntry entry in RedoneBatches
+                .Where(batch => batch.Last.Sequence > after)
+                .SelectMany(static batch => batch.Entries)
+        )
+        {
+            if (entry.Version.Sequence > after)
+            {
+                yield return new KeyVersion(entry.Key, entry.Version);
+            }
         }
     }
 
@@ -102,22 +118,18 @@ internal sealed class DamagedStore : IDisposable
     /// </summary>
     public Entry? Read(KeyVersion wanted)
     {
+        Entry? applied;
         try
         {
             byte[] key = RowFormat.EncodeKey(wanted.Key);
-            byte[]? row = _db.Get(ColumnFamily.Entries, key);
-            Entry? applied = row is null ? null : ReadRow(key, row)?.Entry;
-            if (wanted.Matches(applied))
-            {
-                return applied;
-            }
-
-            return _pendingEntriesByKey.Value[wanted.Key].FirstOrDefault(entry => wanted.Matches(entry));
+            applied = _db.Get(ColumnFamily.Entries, key) is { } row ? ReadRow(key, row)?.Entry : null;
         }
         catch (RocksDbException)
         {
-            return null;
+            applied = null;
         }
+
+        return wanted.Find(applied, _pendingEntriesByKey.Value[wanted.Key]);
     }
 
     /// <summary>
@@ -142,9 +154,9 @@ internal sealed class DamagedStore : IDisposable
 
     public void Dispose() => _db.Dispose();
 
-    private ILookup<string, Entry> IndexPendingEntries()
+    private ILookup<string, LoggedEntry> IndexPendingEntries()
     {
-        IEnumerable<Batch> batches = AppliedBatches.Concat(State.Pending);
+        IEnumerable<Batch> batches = AppliedBatches.Concat(RedoneBatches).Concat(State.Pending);
         return batches.SelectMany(static batch => batch.Entries).ToLookup(static entry => entry.Key);
     }
 
@@ -161,7 +173,7 @@ internal sealed class DamagedStore : IDisposable
         return value is null ? null : EntryRows.ToEntry(header, value);
     }
 
-    private StoreState ReadState(bool isWalCut)
+    private StoreState ReadState(string path, DurableWatermark watermark)
     {
         try
         {
@@ -190,12 +202,17 @@ internal sealed class DamagedStore : IDisposable
 
             AppliedBatches = applied;
             state = state with { Pending = pending.ToImmutable() };
+            RedoPosition start = MetaRows.ReadRedo(_db);
+            RedoneState redone = RedoneState.Of(state, start.Records, RedoLog.Salvage(path, start), watermark.Applied);
+            RedoneBatches = redone.AppliedBatches;
             IsLogIntact =
-                !isWalCut
+                _db.Sequence >= watermark.Sequence
+                && redone.Records >= watermark.Records
+                && !redone.HasGap
                 && Id != Guid.Empty
                 && _db.Get(ColumnFamily.Meta, MetaRows.Summary) is { } summary
                 && MetaRows.ReadLogEnd(summary) == state.Last;
-            return state;
+            return redone.Last;
         }
         catch (Exception e) when (RowFormat.IsDamage(e))
         {

@@ -4,6 +4,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
+using Diststore.Storage.Redo;
 using Diststore.Storage.Rows;
 using Microsoft.Extensions.Logging;
 
@@ -74,10 +75,12 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
             using RocksDbHandle db = RocksDbHandle.Open(options.Path, options.BlockCacheBytes, isReadOnly: true);
             state = MetaRows.Read(db);
             id = MetaRows.ReadIdentity(db.Get(ColumnFamily.Meta, MetaRows.Identity)).StoreId;
+            using var watermark = new WatermarkFile(options.Path);
+            state = StoreOpening.Load(db, options.Path, watermark.Read()).Redone.Last;
         }
-        catch (Exception e) when (RowFormat.IsDamage(e))
+        catch (Exception e) when (RowFormat.IsDamage(e) || e is IOException)
         {
-            // The description then has no id.
+            // The description then has no id, or an older state.
         }
 
         Mark(QuarantineReason.Damaged, text, id, state);

@@ -20,7 +20,7 @@ internal static class RocksDbRepair
     /// <summary>Points <c>CURRENT</c> to the newest manifest. Returns false if there is no manifest.</summary>
     public static bool PointToManifest(string path)
     {
-        FileInfo? manifest = new DirectoryInfo(path).EnumerateFiles("MANIFEST-*").MaxBy(DataDirectory.NumberOf);
+        FileInfo? manifest = new DirectoryInfo(path).EnumerateFiles("MANIFEST-*").MaxBy(WatermarkFile.NumberOf);
         if (manifest is null)
         {
             return false;

@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Backups;
 using Diststore.Storage.Bindings;
@@ -43,9 +44,10 @@ internal static class StoreRepair
             CopyReadable(damaged, builder, cancellationToken);
             var search = new VersionSearch(damaged, builder, source, onMissing, options.TimeProvider.GetUtcNow());
             await search.RunAsync(cancellationToken);
+            StoreState expected = await search.RedoAsync(cancellationToken);
 
             RepairedStore DescribeResult() =>
-                damaged.State.Repaired(
+                expected.Repaired(
                     damaged.Id,
                     newId: Guid.NewGuid(),
                     builder.CountsSoFar,
@@ -60,6 +62,7 @@ internal static class StoreRepair
                 repaired = DescribeResult();
             }
 
+            repaired = repaired with { State = await search.RestorePendingAsync(repaired.State) };
             builder.Finish(repaired.Id, repaired.State);
             return repaired;
         }
@@ -78,7 +81,7 @@ internal static class StoreRepair
             cancellationToken.ThrowIfCancellationRequested();
             if (damaged.ReadRow(rows.Key, rows.Row) is { } dated)
             {
-                builder.Put(dated.Entry, dated.OrderedAt, ExistingRow.None);
+                builder.Add(dated);
             }
         }
     }
@@ -95,6 +98,11 @@ internal static class StoreRepair
     )
     {
         private readonly List<KeyVersion> _versionsToFetch = [];
+
+        // The changes that only the redo log has. An earlier version of such a key is needed only as the base of a patch.
+        private readonly ILookup<string, LoggedEntry> _redone = damaged
+            .RedoneBatches.SelectMany(static batch => batch.Entries)
+            .ToLookup(static entry => entry.Key);
 
         /// <summary>True if the whole change index could be read, and each version was found.</summary>
         public bool FoundAll { get; private set; } = true;
@@ -115,6 +123,73 @@ internal static class StoreRepair
             }
         }
 
+        /// <summary>Writes the changes that only the redo log has. Returns the state that the new store should have.</summary>
+        public async Task<StoreState> RedoAsync(CancellationToken cancellationToken)
+        {
+            StoreState before = builder.CountsSoFar;
+            foreach (IGrouping<string, LoggedEntry> changes in _redone)
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                if (LoggedEntry.Restore(builder.Read(changes.Key), changes) is { } restored)
+                {
+                    builder.Put(restored, now);
+                }
+                else
+                {
+                    await EnsureVersionAsync(new KeyVersion(changes.Key, changes.Last().Version));
+                }
+            }
+
+            await FetchQueuedVersionsAsync();
+
+            // The log has no counts of idempotency records, but has each of its records whole.
+            (StoreState state, StoreState after) = (damaged.State, builder.CountsSoFar);
+            long records = state.Idempotency.Count + after.Idempotency.Count - before.Idempotency.Count;
+            long shortRecords =
+                state.ShortIdempotency.Count + after.ShortIdempotency.Count - before.ShortIdempotency.Count;
+            return state with
+            {
+                Idempotency = state.Idempotency with { Count = records },
+                ShortIdempotency = state.ShortIdempotency with { Count = shortRecords },
+            };
+        }
+
+        /// <summary>
+        /// Returns a state whose pending batches can be applied. A patch without its base gives way to the version from
+        /// another node. If none has it, the key stays missing.
+        /// </summary>
+        public async Task<StoreState> RestorePendingAsync(StoreState state)
+        {
+            Dictionary<string, long> sequences = [];
+            List<Batch> batches = [];
+            foreach (Batch batch in state.Pending)
+            {
+                LoggedEntry[] entries = [.. batch.Entries];
+                for (int i = 0; i < entries.Length; i++)
+                {
+                    (string key, LogPosition version) = (entries[i].Key, entries[i].Version);
+                    long former = sequences.TryGetValue(key, out long pending) ? pending : builder.SequenceOf(key);
+                    if (entries[i].Patch is { } patch && ValuePatch.BaseOf(patch) != former)
+                    {
+                        var wanted = new KeyVersion(key, version);
+                        Entry? found = (await source.ReadVersionsAsync([wanted]))[0];
+                        entries[i] = wanted.Matches(found)
+                            ? found!
+                            : new Entry(key, Value: null, Format: default, version);
+                    }
+
+                    sequences[key] = entries[i].IsTombstone ? 0 : version.Sequence;
+                }
+
+                batches.Add(batch with { Entries = [.. entries] });
+            }
+
+            return state with
+            {
+                Pending = [.. batches],
+            };
+        }
+
         /// <summary>
         /// Looks for versions that the change index itself lacks, because a part of RocksDB's write-ahead log is lost.
         /// Two places may still list such versions: <see cref="DamagedStore.AppliedBatches"/>, and the change indexes
@@ -124,7 +199,7 @@ internal static class StoreRepair
         public async Task RecoverUnindexedVersionsAsync(CancellationToken cancellationToken)
         {
             FoundAll = false; // the change index is incomplete, so a tombstone may stay missing unnoticed
-            foreach (Entry entry in damaged.AppliedBatches.SelectMany(static batch => batch.Entries))
+            foreach (LoggedEntry entry in damaged.AppliedBatches.SelectMany(static batch => batch.Entries))
             {
                 await EnsureVersionAsync(new KeyVersion(entry.Key, entry.Version));
             }
@@ -207,7 +282,7 @@ internal static class StoreRepair
             {
                 builder.Put(answer, now);
             }
-            else
+            else if (!_redone[version.Key].Any(change => change.Version > version.Version))
             {
                 FoundAll = false;
                 onMissing(version);

@@ -35,7 +35,12 @@ internal sealed class StoreScrub : IDisposable
     {
         _rocksDb = rocksDb;
         _snapshot = rocksDb.Snapshot();
-        _state = rocksDb.StateOf(_snapshot);
+        _state = rocksDb.Get(
+            ColumnFamily.Meta,
+            MetaRows.Summary,
+            MetaRows.ReadSummary,
+            new RocksDbReadOptions(_snapshot)
+        ) ?? StoreState.Empty;
     }
 
     /// <summary>RocksDB's sequence of the snapshot that this pass reads.</summary>

@@ -3,13 +3,12 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Storage.Bindings;
+using Diststore.Storage.Redo;
 
 namespace Diststore.Storage.Rows;
 
 /// <summary>
-/// The rows of the column family <see cref="ColumnFamily.Meta"/>: the store's identity and state. Each write to the
-/// store includes the short summary row, which has the positions and counts. Each other row is written only when it
-/// changes, or by <see cref="WriteAll"/>.
+/// The rows of the column family <see cref="ColumnFamily.Meta"/>: the store's identity and state.
 /// </summary>
 internal static class MetaRows
 {
@@ -18,7 +17,7 @@ internal static class MetaRows
 
     /// <summary>
     /// The oldest format that opens. Format 9 lacks the witness at the end of the view's row, and its file. Formats 9 and
-    /// 10 lack the rows that <see cref="Read"/> finds missing, and the witness's last flag.
+    /// 10 lack the rows that <see cref="Read"/> finds missing, the witness's last flag, patches, and the redo log.
     /// </summary>
     public const int OldestFormat = 9;
 
@@ -30,7 +29,7 @@ internal static class MetaRows
 
     public static ReadOnlySpan<byte> Summary => "point"u8;
 
-    public static ReadOnlySpan<byte> Epochs => "epochs"u8;
+    private static ReadOnlySpan<byte> Epochs => "epochs"u8;
 
     private static ReadOnlySpan<byte> View => "view"u8;
 
@@ -45,7 +44,9 @@ internal static class MetaRows
 
     private static ReadOnlySpan<byte> ClusterIdentity => "cluster"u8;
 
-    public static ReadOnlySpan<byte> Groups => "groups"u8;
+    private static ReadOnlySpan<byte> Groups => "groups"u8;
+
+    private static ReadOnlySpan<byte> Redo => "redo"u8;
 
     /// <summary>Stores a row under its key, <paramref name="name"/>.</summary>
     public delegate void Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row);
@@ -64,84 +65,64 @@ internal static class MetaRows
         return (clusterId, reader.Id());
     }
 
-    /// <summary>Writes all rows.</summary>
-    public static void WriteAll(RowWriter row, Put put, string clusterId, Guid storeId, StoreState state)
+    /// <summary>Writes the identity and the state, without its pending batches.</summary>
+    public static void Write(Put put, string clusterId, Guid storeId, StoreState state)
     {
-        Write(row, put, old: null, state);
+        var row = new RowWriter();
         WriteIdentity(put, clusterId, storeId);
-    }
-
-    /// <summary>
-    /// Writes the summary, and the rows in which the two states differ. If <paramref name="old"/> is null, writes all
-    /// rows except the identity. <paramref name="row"/> is only a buffer.
-    /// </summary>
-    public static void Write(RowWriter row, Put put, StoreState? old, StoreState state)
-    {
-        WriteSummary(row.Clear(), state);
-        put(Summary, row.Written);
-        if (old is null || state.Epochs != old.Epochs)
-        {
-            row.Clear().Int(state.Epochs.Starts.Length);
-            foreach (EpochStart start in state.Epochs.Starts)
-            {
-                row.Long(start.Epoch).Long(start.FirstSequence);
-            }
-
-            put(Epochs, row.Written);
-        }
-
-        if (old is null || state.KeyCounts != old.KeyCounts)
-        {
-            row.Clear();
-            Array.ForEach(state.KeyCounts.Values, count => row.Long(count));
-            put(Groups, row.Written);
-        }
-
-        if (state.AppliedAt is { } appliedAt && appliedAt != old?.AppliedAt)
+        put(Summary, WriteSummary(row, state).Written);
+        put(Epochs, WriteEpochs(row.Clear(), state.Epochs).Written);
+        row.Clear();
+        Array.ForEach(state.KeyCounts.Values, count => row.Long(count));
+        put(Groups, row.Written);
+        if (state.AppliedAt is { } appliedAt)
         {
             put(AppliedAt, row.Clear().Long(appliedAt.UtcTicks).Written);
         }
 
-        if (state.HistoryBytes != old?.HistoryBytes)
+        put(HistoryBytes, row.Clear().Long(state.HistoryBytes).Written);
+        put(ClusterIdentity, row.Clear().Id(state.ClusterIdentity).Written);
+        WriteView(row.Clear(), state.View);
+        put(View, row.Written);
+        put(NeedsTwoDisks, row.Clear().Flag(state.View?.NeedsTwoDisks == true).Written);
+        WriteMaster(row.Clear().Long(state.CandidateEpoch).Flag(state.Candidate is not null), state.Candidate);
+        put(Candidate, row.Written);
+        row.Clear().Flag(state.Cursor is not null);
+        if (state.Cursor is { } cursor)
         {
-            put(HistoryBytes, row.Clear().Long(state.HistoryBytes).Written);
+            row.Long(cursor.FirstSequence).Text(cursor.After);
         }
 
-        if (old is null || state.ClusterIdentity != old.ClusterIdentity)
+        put(Cursor, row.Written);
+        row.Clear().Flag(state.SyncedThrough is not null).Position(state.SyncedThrough ?? LogPosition.Zero);
+        put(SyncedThrough, row.Written);
+    }
+
+    /// <summary>Writes the position of the first record in the redo log that the other rows do not include.</summary>
+    public static void WriteRedo(Put put, RedoPosition position) =>
+        put(Redo, new RowWriter().Long(position.Generation).Long(position.Records).Written);
+
+    /// <summary>Reads that position. A store without one has had no records.</summary>
+    public static RedoPosition ReadRedo(RocksDbHandle db)
+    {
+        if (db.Get(ColumnFamily.Meta, Redo) is not { } row)
         {
-            put(ClusterIdentity, row.Clear().Id(state.ClusterIdentity).Written);
+            return default;
         }
 
-        if (old is null || state.View != old.View)
+        var reader = new RowReader(row);
+        return new RedoPosition(reader.Long(), reader.Long());
+    }
+
+    public static RowWriter WriteEpochs(RowWriter row, EpochHistory epochs)
+    {
+        row.Int(epochs.Starts.Length);
+        foreach (EpochStart start in epochs.Starts)
         {
-            WriteView(row.Clear(), state.View);
-            put(View, row.Written);
-            put(NeedsTwoDisks, row.Clear().Flag(state.View?.NeedsTwoDisks == true).Written);
+            row.Long(start.Epoch).Long(start.FirstSequence);
         }
 
-        if (old is null || state.Candidate != old.Candidate || state.CandidateEpoch != old.CandidateEpoch)
-        {
-            row.Clear().Long(state.CandidateEpoch).Flag(state.Candidate is not null);
-            WriteMaster(row, state.Candidate);
-            put(Candidate, row.Written);
-        }
-
-        if (old is null || state.Cursor != old.Cursor)
-        {
-            row.Clear().Flag(state.Cursor is not null);
-            if (state.Cursor is { } cursor)
-            {
-                row.Long(cursor.FirstSequence).Text(cursor.After);
-            }
-
-            put(Cursor, row.Written);
-        }
-
-        if (old is null || state.SyncedThrough != old.SyncedThrough)
-        {
-            row.Clear().Flag(state.SyncedThrough is not null).Position(state.SyncedThrough ?? LogPosition.Zero);
-            put(SyncedThrough, row.Written);
-        }
+        return row;
     }
 
     /// <summary>Reads the state without its pending batches.</summary>
@@ -222,7 +203,7 @@ internal static class MetaRows
         return bytes;
     }
 
-    private static void WriteSummary(RowWriter row, StoreState state)
+    public static RowWriter WriteSummary(RowWriter row, StoreState state)
     {
         row.Position(state.Applied)
             .Long(state.CompactedThrough)
@@ -235,7 +216,7 @@ internal static class MetaRows
             .Long(state.LocalBytes);
         WriteIdempotencyRange(row, state.Idempotency);
         WriteIdempotencyRange(row, state.ShortIdempotency);
-        row.Long(state.ShortIdempotencyBytes).Long(state.Digest).Position(state.Last);
+        return row.Long(state.ShortIdempotencyBytes).Long(state.Digest).Position(state.Last);
     }
 
     public static StoreState ReadSummary(ReadOnlySpan<byte> row)
@@ -301,7 +282,7 @@ internal static class MetaRows
         return new EpochHistory(ImmutableArray.Create(starts));
     }
 
-    public static KeyCounts ReadKeyCounts(ReadOnlySpan<byte> row) =>
+    private static KeyCounts ReadKeyCounts(ReadOnlySpan<byte> row) =>
         new([.. row.ToArray().Chunk(sizeof(long)).Select(static count => new RowReader(count).Long())]);
 
     // An empty row means no view. The view's ClusterIdentity and NeedsTwoDisks have rows of their own.

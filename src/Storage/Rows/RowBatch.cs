@@ -1,316 +1,183 @@
-using System.Runtime.InteropServices;
+using System.Buffers;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Model.Stores;
 using Diststore.Core.Storage;
 using Diststore.Storage.Bindings;
+using Diststore.Storage.Recent;
 
 namespace Diststore.Storage.Rows;
 
 /// <summary>
-/// Builds one atomic write to RocksDB: entries, and their rows in the indexes of changes, tombstones and expiries. Also
-/// sums up how the write changes the counts and the digest in the store's state. "This batch" always means the RocksDB
-/// write. A <see cref="Batch"/> of the replicated log is something else, which <see cref="PutPending"/> stores as one
-/// row. Writer thread only.
+/// Builds one atomic write to RocksDB: entries, and their rows in the indexes. A <see cref="Batch"/> of the replicated log
+/// is something else, which <see cref="PutPending"/> stores as one row. Not thread-safe.
 /// </summary>
-internal sealed class RowBatch : IDisposable
+internal sealed class RowBatch(RocksDatabase rocksDb) : IDisposable
 {
-    private const int MaxReusedKeys = 1 << 16;
-
-    private readonly RocksDatabase _rocksDb;
     private readonly WriteBatch _writeBatch = new();
-    private readonly RowWriter _keyBuffer = new();
-    private readonly RowWriter _rowBuffer = new();
-
-    // The new metadata of each key that this batch changes; null for a removed key. RocksDB cannot supply it, because
-    // the changes are visible only after this batch is written.
-    private readonly Dictionary<string, RowMetadata?> _changedMetadata;
-
-    /// <param name="rocksDb">The database that the batch is written to.</param>
-    /// <param name="reusedMetadata">
-    /// The dictionary for the metadata of the changed keys, which the constructor clears. Consecutive batches share one
-    /// dictionary, to avoid allocating a large one for each batch.
-    /// </param>
-    public RowBatch(RocksDatabase rocksDb, Dictionary<string, RowMetadata?> reusedMetadata)
-    {
-        _rocksDb = rocksDb;
-        _changedMetadata = reusedMetadata;
-        _changedMetadata.Clear();
-
-        // Otherwise each batch after a large command would clear a table of megabytes.
-        if (_changedMetadata.Capacity > MaxReusedKeys)
-        {
-            _changedMetadata.TrimExcess();
-        }
-    }
+    private readonly RowWriter _key = new();
+    private readonly RowWriter _row = new();
 
     /// <summary>The total size in bytes of the keys and rows that were added so far.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>The keys whose entries change.</summary>
-    public IReadOnlyCollection<string> Keys => _changedMetadata.Keys;
-
-    public bool IsEmpty => Bytes == 0;
-
-    /// <summary>The amounts that this batch adds to the counts and to the digest in the store's state.</summary>
-    public EntryCounts Counts { get; } = new();
-
-    /// <summary>Replaces the entry of a key. Does not compare versions.</summary>
-    /// <param name="entry">The new entry.</param>
-    /// <param name="orderedAt">For a tombstone, the time from which its retention counts.</param>
-    /// <param name="existing">The key's present row. If the caller passes none, this method reads the row.</param>
-    public void Put(Entry entry, DateTimeOffset orderedAt, ExistingRow existing = default)
+    /// <summary>Adds the last row of each key of a table. RocksDB inserts sorted rows much faster.</summary>
+    public void PutTable(WriteTable table)
     {
-        bool hasSeparateValue = RowFormat.HasSeparateValue(entry);
-
-        // If the new value has a row of its own, that row overwrites the row of the old value. So the old row needs no
-        // deletion.
-        RowMetadata? old = FindExisting(entry.Key, existing);
-        RemoveOldRowsAndCounts(entry.Key, old, keepValueRow: hasSeparateValue);
-        bool wasLive = old is { TombstoneTicks: null };
-        if (!wasLive && !entry.IsTombstone)
+        using var changes = new SortedIndex(2 * table.KeyCount);
+        using var expiries = new SortedIndex(2 * table.KeyCount);
+        foreach (int keyNumber in table.SortedKeys.All())
         {
-            _rocksDb.TombstoneRanges.OnCreating(entry.Key, _rocksDb.Sequence);
-        }
-        else if (wasLive && entry.IsTombstone)
-        {
-            _rocksDb.TombstoneRanges.OnDeleting(entry.Key, _rocksDb.Sequence);
-        }
-
-        long orderedAtTicks = orderedAt.UtcTicks;
-        _keyBuffer.Clear().Tail(entry.Key);
-        long hash = entry.IsTombstone ? 0 : EntryHash.Of(_keyBuffer.Written, entry);
-
-        // One field of the entry row, the mark, holds the time of a tombstone or the hash of any other entry.
-        long mark = entry.IsTombstone ? orderedAtTicks : hash;
-        Put(
-            ColumnFamily.Entries,
-            _keyBuffer,
-            RowFormat.AppendEntryRow(_rowBuffer.Clear(), entry, mark, hasSeparateValue).Written
-        );
-        long liveBytes = entry.Value is null ? 0 : _keyBuffer.Written.Length + entry.Value.Length;
-        if (hasSeparateValue)
-        {
-            Put(ColumnFamily.Values, _keyBuffer, RowFormat.BuildValueRow(_rowBuffer, entry).Written);
-        }
-
-        if (entry.IsTombstone)
-        {
-            Put(
-                ColumnFamily.Tombstones,
-                RowFormat.TombstoneKey(_keyBuffer, orderedAtTicks, entry.Version.Sequence, entry.Key),
-                []
+            table.TryGet(keyNumber, int.MaxValue, out TableRow row);
+            IndexedRow old = row.Header.Stored;
+            IndexedRow next = IndexedRow.Of(row.Metadata);
+            PutEntry(row, old, next);
+            changes.Move(
+                keyNumber,
+                from: old.Kind == RowKind.None ? null : old.Sequence,
+                to: next.Kind == RowKind.None ? null : next.Sequence
+            );
+            expiries.Move(
+                keyNumber,
+                from: old.Kind == RowKind.Expiring ? old.Ticks : null,
+                to: next.Kind == RowKind.Expiring ? next.Ticks : null
             );
         }
-        else
+
+        foreach ((long sequence, int keyNumber, bool isDeleted) in changes.Sort())
         {
-            Counts.Add(entry.Key, sign: 1, liveBytes, hash, expires: entry.ExpiresAt is not null);
+            // For a system key, the row holds the size of the entry's key and value. So a purge of idempotency records
+            // can lower the counts without reading the records.
+            table.TryGet(keyNumber, int.MaxValue, out TableRow row);
+            bool hasSize = !isDeleted && RowFormat.IsSystemKey(row.Key);
+            ReadOnlySpan<byte> size = hasSize ? _row.Clear().Int((int)row.Metadata!.Value.LiveBytes).Written : [];
+            Change(ColumnFamily.Changes, RowFormat.ChangeKey(_key, sequence, row.Key).Written, isDeleted, size);
         }
 
-        long? expiry = entry.IsTombstone ? null : entry.ExpiresAt?.UtcTicks;
-        if (expiry is { } expiresAtTicks)
+        foreach ((long ticks, int keyNumber, bool isDeleted) in expiries.Sort())
         {
-            Put(ColumnFamily.Expiries, RowFormat.ExpiryKey(_keyBuffer, expiresAtTicks, entry.Key), []);
-            _rocksDb.ExpiryWatermarks[(int)SystemKeys.TaskKindOf(entry.Key)].Lower(expiresAtTicks);
+            Change(ColumnFamily.Expiries, RowFormat.ExpiryKey(_key, ticks, table.KeyOf(keyNumber)).Written, isDeleted);
         }
 
-        LengthClass length = entry.IsTombstone ? default : LengthIndex.ClassOf(entry.Format.Type, entry.Format.Length);
-        MoveInLengthIndex(entry.Key, from: old?.Length ?? default, to: length);
-        _changedMetadata[entry.Key] = new RowMetadata(
-            entry.Version,
-            entry.IsTombstone ? orderedAtTicks : null,
-            expiry,
-            liveBytes,
-            hasSeparateValue,
-            hash,
-            length
-        );
+        foreach ((string key, Entry? entry) in table.LocalEntries)
+        {
+            // A local-only entry has no index rows, and its row always includes the value.
+            ReadOnlySpan<byte> encodedKey = _key.Clear().Tail(key).Written;
+            ReadOnlySpan<byte> row = entry is null
+                ? []
+                : RowFormat.AppendEntryRow(_row.Clear(), entry, EntryHash.Of(encodedKey, entry)).Written;
+            Change(ColumnFamily.Local, encodedKey, isDeleted: entry is null, row);
+        }
     }
-
-    /// <summary>Removes the key and all its rows.</summary>
-    public void Remove(string key, ExistingRow existing = default)
-    {
-        RowMetadata? old = FindExisting(key, existing);
-        RemoveOldRowsAndCounts(key, old, keepValueRow: false);
-        if (old is { TombstoneTicks: null })
-        {
-            _rocksDb.TombstoneRanges.OnDeleting(key, _rocksDb.Sequence);
-        }
-
-        MoveInLengthIndex(key, from: old?.Length ?? default, to: default);
-        Delete(ColumnFamily.Entries, _keyBuffer.Clear().Tail(key));
-        _changedMetadata[key] = null;
-    }
-
-    /// <summary>
-    /// Returns the metadata that a key will have once this batch is written; null if the key will have no row.
-    /// </summary>
-    public RowMetadata? Find(string key) => FindExisting(key, ExistingRow.Unknown);
 
     /// <summary>Stores a batch of the replicated log that is persisted but not yet applied.</summary>
     public void PutPending(Batch batch) =>
-        Put(
+        Change(
             ColumnFamily.Pending,
-            RowFormat.PendingKey(_keyBuffer, batch.Last),
-            RowFormat.BuildPendingRow(_rowBuffer, batch).Written
+            RowFormat.PendingKey(_key, batch.Last).Written,
+            isDeleted: false,
+            RowFormat.AppendBatch(_row.Clear(), batch).Written
         );
 
     public void DeletePending(Batch batch) =>
-        Delete(ColumnFamily.Pending, RowFormat.PendingKey(_keyBuffer, batch.Last));
+        Change(ColumnFamily.Pending, RowFormat.PendingKey(_key, batch.Last).Written, isDeleted: true);
 
-    /// <summary>Stores a local-only entry. It has no index rows, and its row always includes the value.</summary>
-    public void PutLocal(Entry entry)
-    {
-        _keyBuffer.Clear().Tail(entry.Key);
-        long hash = EntryHash.Of(_keyBuffer.Written, entry);
-        Put(ColumnFamily.Local, _keyBuffer, RowFormat.AppendEntryRow(_rowBuffer.Clear(), entry, hash).Written);
-    }
+    public void PutMeta(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row) =>
+        Change(ColumnFamily.Meta, name, isDeleted: false, row);
 
-    public void DeleteLocal(string key) => Delete(ColumnFamily.Local, _keyBuffer.Clear().Tail(key));
-
-    public void PutMeta(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row)
-    {
-        _rocksDb.Put(_writeBatch, ColumnFamily.Meta, name, row);
-        Bytes += name.Length + row.Length;
-    }
-
-    public void Write()
-    {
-        PutChangeIndexRows();
-        _rocksDb.Write(_writeBatch);
-        Array.ForEach(_rocksDb.ExpiryWatermarks, static watermark => watermark.EndWrite());
-    }
+    public void Write() => rocksDb.Write(_writeBatch);
 
     public void Dispose()
     {
         _writeBatch.Dispose();
-        _rowBuffer.Release();
+        _row.Release();
     }
 
-    // Adds the rows of the change index. Sorts them by sequence first, because RocksDB inserts sorted rows faster, and
-    // the entries of a learner's full sync arrive in key order.
-    private void PutChangeIndexRows()
+    private void PutEntry(in TableRow row, IndexedRow old, IndexedRow next)
     {
-        long[] sequences = new long[_changedMetadata.Count];
-        string[] keys = new string[_changedMetadata.Count];
-        int count = 0;
-        foreach ((string key, RowMetadata? metadata) in _changedMetadata)
+        ReadOnlySpan<byte> key = row.Key;
+        Change(ColumnFamily.Entries, key, row.IsRemoved, row.Row);
+        if (old.HasSeparateValue || next.HasSeparateValue)
         {
-            if (metadata is { } changed)
-            {
-                sequences[count] = changed.Version.Sequence;
-                keys[count] = key;
-                count++;
-            }
+            ReadOnlySpan<byte> value = next.HasSeparateValue
+                ? RowFormat.BuildValueRow(_row, row.LongEntry!).Written
+                : [];
+            Change(ColumnFamily.Values, key, isDeleted: !next.HasSeparateValue, value);
         }
 
-        Array.Sort(sequences, keys, 0, count);
-        for (int i = 0; i < count; i++)
-        {
-            // For a system key, the index row holds the size of the entry's key and value. So a purge of idempotency
-            // records can lower the counts without reading the records.
-            ReadOnlySpan<byte> size = [];
-            if (SystemKeys.IsSystem(keys[i]))
-            {
-                RowMetadata metadata = _changedMetadata[keys[i]]!.Value;
-                size = _rowBuffer.Clear().Int((int)metadata.LiveBytes).Written;
-            }
-
-            Put(ColumnFamily.Changes, RowFormat.ChangeKey(_keyBuffer, sequences[i], keys[i]), size);
-        }
+        // The old row goes first, because a sync can bring the same one again.
+        ChangeIndexes(key, old with { Length = old.Length == next.Length ? default : old.Length }, isDeleted: true);
+        ChangeIndexes(key, next with { Length = old.Length == next.Length ? default : next.Length }, isDeleted: false);
     }
 
-    private void MoveInLengthIndex(string key, LengthClass from, LengthClass to)
+    private void ChangeIndexes(ReadOnlySpan<byte> key, IndexedRow row, bool isDeleted)
     {
-        if (from == to)
+        if (row.Kind == RowKind.Tombstone)
         {
-            return;
+            Change(
+                ColumnFamily.Tombstones,
+                RowFormat.TombstoneKey(_key, row.Ticks, row.Sequence, key).Written,
+                isDeleted
+            );
         }
 
-        if (from != default)
+        if (row.Length != default)
         {
-            Delete(ColumnFamily.Lengths, RowFormat.LengthKey(_keyBuffer, from, key));
-        }
-
-        if (to != default)
-        {
-            Put(ColumnFamily.Lengths, RowFormat.LengthKey(_keyBuffer, to, key), []);
+            Change(ColumnFamily.Lengths, RowFormat.LengthKey(_key, row.Length, key).Written, isDeleted);
         }
     }
 
-    // Deletes the separate value and the rows that belong to the version of the key's present entry, and subtracts that
-    // entry from the counts. The caller overwrites or deletes the entry row itself.
-    private void RemoveOldRowsAndCounts(string key, RowMetadata? present, bool keepValueRow)
+    private void Change(ColumnFamily family, ReadOnlySpan<byte> key, bool isDeleted, ReadOnlySpan<byte> row = default)
     {
-        if (present is not { } old)
+        if (isDeleted)
         {
-            return;
-        }
-
-        Delete(ColumnFamily.Changes, RowFormat.ChangeKey(_keyBuffer, old.Version.Sequence, key));
-        if (old.TombstoneTicks is { } ticks)
-        {
-            Delete(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_keyBuffer, ticks, old.Version.Sequence, key));
+            rocksDb.Delete(_writeBatch, family, key);
         }
         else
         {
-            Counts.Add(key, sign: -1, old.LiveBytes, old.Hash, expires: old.ExpiryTicks is not null);
+            rocksDb.Put(_writeBatch, family, key, row);
         }
 
-        if (old.HasSeparateValue && !keepValueRow)
-        {
-            Delete(ColumnFamily.Values, _keyBuffer.Clear().Tail(key));
-        }
-
-        if (old.ExpiryTicks is { } expiry)
-        {
-            Delete(ColumnFamily.Expiries, RowFormat.ExpiryKey(_keyBuffer, expiry, key));
-        }
+        Bytes += key.Length + row.Length;
     }
 
-    private RowMetadata? FindExisting(string key, ExistingRow existing)
+    // Collects the changes of an index whose keys begin with a number.
+    private sealed class SortedIndex(int capacity) : IDisposable
     {
-        if (_changedMetadata.TryGetValue(key, out RowMetadata? changed))
+        private readonly long[] _numbers = ArrayPool<long>.Shared.Rent(capacity);
+        private readonly int[] _keys = ArrayPool<int>.Shared.Rent(capacity); // the complement for a deletion
+        private int _count;
+
+        public void Move(int keyNumber, long? from, long? to)
         {
-            return changed;
+            if (from != to)
+            {
+                Add(from, ~keyNumber);
+                Add(to, keyNumber);
+            }
         }
 
-        if (existing.IsKnown)
+        public IEnumerable<(long Number, int KeyNumber, bool IsDeleted)> Sort()
         {
-            return existing.Metadata;
+            Array.Sort(_numbers, _keys, 0, _count);
+            for (int i = 0; i < _count; i++)
+            {
+                yield return (_numbers[i], _keys[i] < 0 ? ~_keys[i] : _keys[i], _keys[i] < 0);
+            }
         }
 
-        byte[] encodedKey = RowFormat.EncodeKey(key);
-        return _rocksDb.Get<RowMetadata?>(ColumnFamily.Entries, encodedKey, row =>
-            RowFormat.ReadRowMetadata(encodedKey.Length, row)
-        );
+        public void Dispose()
+        {
+            ArrayPool<long>.Shared.Return(_numbers);
+            ArrayPool<int>.Shared.Return(_keys);
+        }
+
+        private void Add(long? number, int key)
+        {
+            if (number is { } known)
+            {
+                (_numbers[_count], _keys[_count]) = (known, key);
+                _count++;
+            }
+        }
     }
-
-    private void Put(ColumnFamily family, RowWriter key, ReadOnlySpan<byte> row)
-    {
-        _rocksDb.Put(_writeBatch, family, key.Written, row);
-        Bytes += key.Written.Length + row.Length;
-    }
-
-    private void Delete(ColumnFamily family, RowWriter key)
-    {
-        _rocksDb.Delete(_writeBatch, family, key.Written);
-        Bytes += key.Written.Length;
-    }
-}
-
-/// <summary>
-/// The caller's knowledge of a key's present row: nothing, that there is no row, or the row's metadata.
-/// </summary>
-[StructLayout(LayoutKind.Auto)]
-internal readonly record struct ExistingRow(bool IsKnown, RowMetadata? Metadata)
-{
-    /// <summary>The caller has not read the row. This is the default value.</summary>
-    public static ExistingRow Unknown => default;
-
-    /// <summary>The caller knows that the key has no row.</summary>
-    public static ExistingRow None => new(IsKnown: true, Metadata: null);
-
-    /// <summary>The caller knows that the key has a row with this metadata.</summary>
-    public static ExistingRow Entry(RowMetadata metadata) => new(IsKnown: true, metadata);
 }

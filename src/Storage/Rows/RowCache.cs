@@ -34,7 +34,7 @@ internal sealed unsafe class RowCache : IDisposable
     private long* _index;
     private byte* _ring;
     private long _end; // the position behind the newest record; written under _lock
-    private long _generation; // rises before and after each write, so it is odd during one; written under _lock
+    private long _generation; // rises after each write to RocksDB; written under _lock
 
     /// <param name="bytes">The memory for ring and index. The system provides it only as far as it is used.</param>
     public RowCache(long bytes)
@@ -86,7 +86,7 @@ internal sealed unsafe class RowCache : IDisposable
     {
         lock (_lock)
         {
-            if (generation == _generation && long.IsEvenInteger(generation))
+            if (generation == _generation)
             {
                 Index(new Change(HashOf(key), Append(key, row)));
             }
@@ -102,29 +102,20 @@ internal sealed unsafe class RowCache : IDisposable
         }
     }
 
-    /// <summary>
-    /// Removes the keys that RocksDB is about to change. Otherwise a reader could see the new row in RocksDB, and
-    /// afterwards the old row here. Only one write at a time.
-    /// </summary>
-    public void BeginWrite(List<Change> changes)
+    /// <summary>Shows the rows that RocksDB has written.</summary>
+    public void Replace(List<Change> written)
     {
         lock (_lock)
         {
             Volatile.Write(ref _generation, _generation + 1);
-            foreach (Change change in changes)
-            {
-                Index(change with { Position = null });
-            }
         }
-    }
 
-    /// <summary>Adds the rows that RocksDB has written; none if the write has failed.</summary>
-    public void EndWrite(List<Change> written)
-    {
-        lock (_lock)
+        foreach (Change change in written)
         {
-            written.ForEach(Index);
-            Volatile.Write(ref _generation, _generation + 1);
+            lock (_lock)
+            {
+                Index(change);
+            }
         }
     }
 

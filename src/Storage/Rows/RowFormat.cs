@@ -1,5 +1,7 @@
+using System.Buffers.Binary;
 using System.Collections.Immutable;
 using System.Text;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -48,7 +50,8 @@ internal readonly record struct EntryOrHeader(Entry? Entry, EntryHeader? Header)
 /// <item>lengths, for the entries of the <see cref="LengthIndex"/>: type, group, key → empty</item>
 /// <item>pending: last sequence of a batch → the log position before the batch, the time at which the primary ordered
 /// the batch, and the number of entries. Then each entry follows as key, length of the entry row, and entry row. These
-/// entry rows have the mark 0, because marks are computed when the batch is applied.</item>
+/// entry rows have the mark 0, because marks are computed when the batch is applied. With flag 8, a
+/// <see cref="ValuePatch"/> stands in place of the value.</item>
 /// </list>
 /// </summary>
 internal static class RowFormat
@@ -59,6 +62,7 @@ internal static class RowFormat
     private const byte TombstoneFlag = 1;
     private const byte ExpiresFlag = 2;
     private const byte SeparateValueFlag = 4;
+    private const byte PatchFlag = 8;
 
     /// <summary>
     /// The size in bytes of the longest value that is stored in the entry row. Longer values have rows of their own, so
@@ -66,7 +70,14 @@ internal static class RowFormat
     /// </summary>
     public const int MaxInlineBytes = 1024;
 
+    /// <summary>A size for a buffer on the stack, which most keys fit into.</summary>
+    public const int UsualKeyBytes = 256;
+
     public static byte[] EncodeKey(string key) => Encoding.UTF8.GetBytes(key);
+
+    /// <summary>Encodes a key into a buffer, or into a new array if it is too long.</summary>
+    public static ReadOnlySpan<byte> EncodeKey(string key, Span<byte> buffer) =>
+        Encoding.UTF8.TryGetBytes(key, buffer, out int bytes) ? buffer[..bytes] : EncodeKey(key);
 
     public static string DecodeText(ReadOnlySpan<byte> utf8) => Encoding.UTF8.GetString(utf8);
 
@@ -74,16 +85,20 @@ internal static class RowFormat
     public static long LiveBytes(Entry entry) =>
         entry.Value is null ? 0 : Encoding.UTF8.GetByteCount(entry.Key) + entry.Value.Length;
 
-    public static RowWriter ChangeKey(RowWriter to, long sequence, string key) => to.Clear().Long(sequence).Tail(key);
+    public static RowWriter ChangeKey(RowWriter to, long sequence, ReadOnlySpan<byte> key) =>
+        to.Clear().Long(sequence).Bytes(key);
 
-    public static RowWriter TombstoneKey(RowWriter to, long ticks, long sequence, string key) =>
-        to.Clear().Long(ticks).Long(sequence).Tail(key);
+    public static RowWriter TombstoneKey(RowWriter to, long ticks, long sequence, ReadOnlySpan<byte> key) =>
+        to.Clear().Long(ticks).Long(sequence).Bytes(key);
 
-    public static RowWriter ExpiryKey(RowWriter to, long ticks, string key) =>
-        to.Clear().Byte((byte)SystemKeys.TaskKindOf(key)).Long(ticks).Tail(key);
+    public static RowWriter ExpiryKey(RowWriter to, long ticks, ReadOnlySpan<byte> key)
+    {
+        TaskKind kind = IsSystemKey(key) ? SystemKeys.TaskKindOf(DecodeText(key)) : TaskKind.None;
+        return to.Clear().Byte((byte)kind).Long(ticks).Bytes(key);
+    }
 
-    public static RowWriter LengthKey(RowWriter to, LengthClass length, string key) =>
-        to.Clear().Byte(length.Type).Byte(length.Group).Tail(key);
+    public static RowWriter LengthKey(RowWriter to, LengthClass length, ReadOnlySpan<byte> key) =>
+        to.Clear().Byte(length.Type).Byte(length.Group).Bytes(key);
 
     public static RowWriter PendingKey(RowWriter to, LogPosition last) => to.Clear().Long(last.Sequence);
 
@@ -97,12 +112,13 @@ internal static class RowFormat
     /// <summary>Returns true if the value of an applied entry has a row of its own.</summary>
     public static bool HasSeparateValue(Entry entry) => entry.Value?.Length > MaxInlineBytes;
 
-    public static RowWriter AppendEntryRow(RowWriter to, Entry entry, long mark, bool separateValue = false)
+    public static RowWriter AppendEntryRow(RowWriter to, LoggedEntry entry, long mark, bool separateValue = false)
     {
         int flags =
             (entry.IsTombstone ? TombstoneFlag : 0)
             | (entry.ExpiresAt is null ? 0 : ExpiresFlag)
-            | (separateValue ? SeparateValueFlag : 0);
+            | (separateValue ? SeparateValueFlag : 0)
+            | (entry.Patch is null ? 0 : PatchFlag);
         to.Position(entry.Version).Byte((byte)flags).Long(mark);
         if (entry.ExpiresAt is { } at)
         {
@@ -111,7 +127,7 @@ internal static class RowFormat
 
         byte[] format = entry.Format.Encode();
         to.Int(format.Length).Bytes(format);
-        return separateValue ? to.Int(entry.Value!.Length) : to.Bytes(entry.Value);
+        return separateValue ? to.Int(entry.ValueBytes) : to.Bytes(entry.Content);
     }
 
     public static RowWriter BuildValueRow(RowWriter to, Entry entry) =>
@@ -153,6 +169,16 @@ internal static class RowFormat
 
     /// <summary>Returns the mark of an entry row: the time of a tombstone, or the hash of any other entry.</summary>
     public static long ReadMark(ReadOnlySpan<byte> row) => new RowReader(row[(VersionBytes + FlagsBytes)..]).Long();
+
+    /// <summary>Sets the mark of the entry row that a writer has.</summary>
+    public static void SetMark(RowWriter row, long mark) =>
+        BinaryPrimitives.WriteInt64BigEndian(row.Rewrite(VersionBytes + FlagsBytes), mark);
+
+    public static long ReadSequence(ReadOnlySpan<byte> row) => new RowReader(row).Position().Sequence;
+
+    /// <summary>Returns the expiry time of an entry row that has one.</summary>
+    public static long ReadExpiryTicks(ReadOnlySpan<byte> row) =>
+        new RowReader(row[(VersionBytes + FlagsBytes + MarkBytes)..]).Long();
 
     /// <summary>Returns true if the value of an entry row has a row of its own.</summary>
     public static bool HasSeparateValue(ReadOnlySpan<byte> row) => (row[VersionBytes] & SeparateValueFlag) != 0;
@@ -216,13 +242,15 @@ internal static class RowFormat
         );
     }
 
-    public static RowWriter BuildPendingRow(RowWriter to, Batch batch)
+    /// <summary>Appends the row of a pending batch.</summary>
+    public static RowWriter AppendBatch(RowWriter to, Batch batch)
     {
-        to.Clear().Position(batch.Before).Long(batch.OrderedAt.UtcTicks).Int(batch.Entries.Length);
-        foreach (Entry entry in batch.Entries)
+        to.Position(batch.Before).Long(batch.OrderedAt.UtcTicks).Int(batch.Entries.Length);
+        foreach (LoggedEntry entry in batch.Entries)
         {
-            to.Text(entry.Key).Int(EntryRowLength(entry));
-            AppendEntryRow(to, entry, mark: 0);
+            int start = to.Text(entry.Key).Int(0).Written.Length;
+            int rowBytes = AppendEntryRow(to, entry, mark: 0).Written.Length - start;
+            BinaryPrimitives.WriteInt32BigEndian(to.Rewrite(start - sizeof(int)), rowBytes);
         }
 
         return to;
@@ -234,22 +262,15 @@ internal static class RowFormat
         LogPosition before = reader.Position();
         var orderedAt = new DateTimeOffset(reader.Long(), TimeSpan.Zero);
         int count = reader.Int();
-        ImmutableArray<Entry>.Builder entries = ImmutableArray.CreateBuilder<Entry>(count);
+        ImmutableArray<LoggedEntry>.Builder entries = ImmutableArray.CreateBuilder<LoggedEntry>(count);
         for (int i = 0; i < count; i++)
         {
             string key = reader.Text()!;
-            int rowBytes = reader.Int();
-            entries.Add(ReadEntry(key, reader.Take(rowBytes)));
+            ReadOnlySpan<byte> entryRow = reader.Take(reader.Int());
+            entries.Add(LoggedEntry.Read(ReadEntry(key, entryRow), isPatch: (entryRow[VersionBytes] & PatchFlag) != 0));
         }
 
         return new Batch(before, entries.MoveToImmutable(), orderedAt);
-    }
-
-    private static int EntryRowLength(Entry entry)
-    {
-        int formatBytes = sizeof(int) + entry.Format.Encode().Length;
-        int expiryBytes = entry.ExpiresAt is null ? 0 : sizeof(long);
-        return VersionBytes + FlagsBytes + MarkBytes + expiryBytes + formatBytes + (entry.Value?.Length ?? 0);
     }
 
     /// <summary>The fields of an entry row, without a copy of the value.</summary>

@@ -30,6 +30,9 @@ internal sealed class RowWriter
         _length = 0;
     }
 
+    /// <summary>Returns the written bytes from an offset on, to fill in a field that is known only later.</summary>
+    public Span<byte> Rewrite(int offset) => _buffer.AsSpan(offset.._length);
+
     public RowWriter Byte(byte value)
     {
         Append(1)[0] = value;

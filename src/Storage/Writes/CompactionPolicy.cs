@@ -17,6 +17,7 @@ internal sealed class CompactionPolicy
     private readonly DiskBudget _budget;
     private readonly Lock _lock = new(); // guards the fields below
     private long _peakBytes; // the most live bytes since a compaction last became due
+    private long _liveBytes;
     private long? _dueSince;
 
     /// <summary>
@@ -86,6 +87,7 @@ internal sealed class CompactionPolicy
     {
         lock (_lock)
         {
+            _liveBytes = liveBytes;
             _peakBytes = Math.Max(_peakBytes, liveBytes);
             if (liveBytes <= _peakBytes / 2 && _peakBytes - liveBytes >= MinFreedBytes)
             {
@@ -98,13 +100,13 @@ internal sealed class CompactionPolicy
     /// <summary>
     /// Makes a compaction due after smaller deletes too. A low disk refuses the writes that would make RocksDB compact.
     /// </summary>
-    public void OnDiskLow(long liveBytes, long sequence)
+    public void OnDiskLow(long sequence)
     {
         lock (_lock)
         {
-            if (_dueSince is null && _peakBytes - liveBytes >= MinFreedBytes)
+            if (_dueSince is null && _peakBytes - _liveBytes >= MinFreedBytes)
             {
-                _peakBytes = liveBytes;
+                _peakBytes = _liveBytes;
                 _dueSince = sequence;
             }
         }
@@ -123,7 +125,7 @@ internal sealed class CompactionPolicy
             dueSince = _dueSince;
         }
 
-        // RocksDB is asked outside the lock, because the writer thread takes the lock after each write.
+        // RocksDB is asked outside the lock, because each fold takes the lock.
         if (dueSince is null || readOldestSnapshot() < dueSince)
         {
             return false;

@@ -56,7 +56,7 @@ internal sealed partial class Compactor : IDisposable
             {
                 if (_freeSpace.RecentSpace != DiskSpace.Enough)
                 {
-                    _policy.OnDiskLow(_committer.State.LiveBytes, _rocksDb.Sequence);
+                    _policy.OnDiskLow(_rocksDb.Sequence);
                 }
 
                 long startedAt = _options.TimeProvider.GetTimestamp();

@@ -7,9 +7,7 @@ namespace Diststore.Storage.Writes;
 /// <summary>The point at which a write operation completes.</summary>
 internal enum CompletionPoint
 {
-    /// <summary>
-    /// After an fsync of RocksDB's write-ahead log (WAL) that includes the operation. Many operations share one fsync.
-    /// </summary>
+    /// <summary>When the operation is on the disk. Many operations share one fsync.</summary>
     Fsynced = 0,
 
     /// <summary>
@@ -20,8 +18,8 @@ internal enum CompletionPoint
 }
 
 /// <summary>
-/// Group commit. One thread runs the operations in order, and writes one atomic RocksDB batch for each. Consecutive
-/// operations that need an fsync of the write-ahead log (WAL) share one fsync. The same thread then completes these
+/// Group commit. One thread runs the operations in order. Consecutive operations that need an fsync
+/// share one. The same thread then completes these
 /// operations, and may also run their callers' continuations (<see cref="NodeScheduler.AllowInlining"/>). So a single
 /// write wakes only one thread.
 /// </summary>
@@ -33,9 +31,7 @@ internal sealed class GroupCommitter : IDisposable
 
     private readonly StoreWriter _writer;
     private readonly RocksDatabase _rocksDb;
-    private readonly DataDirectory _directory;
-    private readonly StorageInstruments _instruments;
-    private readonly TimeProvider _time;
+
     private readonly Thread _thread;
 
     // The queue also serves as the lock. Monitor.Wait does not spin, so an idle thread uses no CPU. Each caller waits
@@ -44,23 +40,14 @@ internal sealed class GroupCommitter : IDisposable
     private bool _isClosed; // guarded by _queue
 
     private readonly List<Operation> _awaitingFsync = []; // in write order
-    private long _fsyncedRocksDbSequence = -1;
+
     private volatile StoreState _state;
 
-    public GroupCommitter(
-        StoreWriter writer,
-        RocksDatabase rocksDb,
-        DataDirectory directory,
-        StorageInstruments instruments,
-        TimeProvider time,
-        string name
-    )
+    public GroupCommitter(StoreWriter writer, RocksDatabase rocksDb, string name)
     {
         _writer = writer;
         _rocksDb = rocksDb;
-        _directory = directory;
-        _instruments = instruments;
-        _time = time;
+
         _state = writer.State;
         _thread = new Thread(Run) { IsBackground = true, Name = $"store-writer {name}" };
         _thread.Start();
@@ -87,7 +74,7 @@ internal sealed class GroupCommitter : IDisposable
         return operation.Task;
     }
 
-    /// <summary>Rejects new operations, completes the queued ones and fsyncs the WAL.</summary>
+    /// <summary>Rejects new operations, completes the queued ones, and folds.</summary>
     public void Dispose()
     {
         lock (_queue)
@@ -97,16 +84,13 @@ internal sealed class GroupCommitter : IDisposable
         }
 
         _thread.Join();
-        if (_rocksDb.Failure is null)
+        try
         {
-            try
-            {
-                FsyncWalIfChanged();
-            }
-            catch (StoreFailedException)
-            {
-                // No caller waits for this last fsync, and RocksDB has already reported its failure.
-            }
+            _writer.Disk.Close(hasFailed: _rocksDb.Failure is not null);
+        }
+        catch (Exception e)
+        {
+            _rocksDb.Fail("closing", e); // reports it; the redo log has all that a caller has waited for
         }
     }
 
@@ -161,9 +145,9 @@ internal sealed class GroupCommitter : IDisposable
         try
         {
             ThrowIfFailed();
-            long sequenceBefore = _rocksDb.Sequence;
+
             operation.Run(_writer);
-            if (operation.Completion == CompletionPoint.Fsynced && MustWaitForFsync(sequenceBefore))
+            if (operation.Completion == CompletionPoint.Fsynced && (_awaitingFsync.Count > 0 || _writer.Disk.NeedsSync))
             {
                 _awaitingFsync.Add(operation);
                 return;
@@ -171,31 +155,13 @@ internal sealed class GroupCommitter : IDisposable
         }
         catch (Exception e)
         {
-            // The operation's batch may or may not be in the WAL. No further batch can follow it safely.
-            operation.Fail(FailStore(e, "writing"));
+            // The operation may or may not be on the disk. No further one can follow it safely.
+            operation.Fail(_rocksDb.Fail("writing", e));
             return;
         }
 
         _state = _writer.State;
         operation.Complete(_state);
-    }
-
-    // RocksDB's sequence changes if the operation wrote something. An operation that wrote nothing still waits if
-    // earlier operations await their fsync, because its result may depend on their writes.
-    private bool MustWaitForFsync(long sequenceBefore) =>
-        _awaitingFsync.Count > 0 || _rocksDb.Sequence != sequenceBefore;
-
-    // Returns the failure for the callers, and makes sure that the store accepts no more writes. A StoreFailedException
-    // means that RocksDatabase.Fail has already stopped all writes. For any other exception, this method calls
-    // RocksDatabase.Fail.
-    private StoreFailedException FailStore(Exception exception, string action)
-    {
-        if (exception is StoreFailedException failure)
-        {
-            return failure;
-        }
-
-        return _rocksDb.Fail(action, exception.ToString(), isDamage: false, StoreOpenException.IsDiskFull(exception));
     }
 
     private void FsyncAndComplete()
@@ -205,32 +171,17 @@ internal sealed class GroupCommitter : IDisposable
         try
         {
             ThrowIfFailed();
-            FsyncWalIfChanged();
+            _writer.Disk.Sync();
         }
         catch (Exception e)
         {
-            StoreFailedException failure = FailStore(e, "syncing the log");
+            StoreFailedException failure = _rocksDb.Fail("syncing the log", e);
             Array.ForEach(operations, operation => operation.Fail(failure));
             return;
         }
 
         _state = _writer.State;
         Array.ForEach(operations, operation => operation.Complete(_state));
-    }
-
-    private void FsyncWalIfChanged()
-    {
-        long sequence = _rocksDb.Sequence;
-        if (sequence == _fsyncedRocksDbSequence)
-        {
-            return;
-        }
-
-        long startedAt = _time.GetTimestamp();
-        _rocksDb.FsyncWal();
-        _instruments.OnWalFsynced(_time.GetElapsedTime(startedAt));
-        _directory.RecordFsynced(sequence);
-        _fsyncedRocksDbSequence = sequence;
     }
 
     private void ThrowIfFailed()

@@ -238,7 +238,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
             };
             var builder = new BatchBuilder(keys, new LogPosition(1, _sequence), usage: default);
             pending.Evaluation = builder.Evaluate(pending);
-            foreach (Entry entry in builder.ToBatch()?.Entries ?? [])
+            foreach (Entry entry in builder.ToBatch()?.WholeEntries() ?? [])
             {
                 Take(entry);
             }
@@ -359,7 +359,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
             byte[] reply = page.Evaluate(keys);
             var builder = new BatchBuilder(keys, new LogPosition(1, _sequence), usage: default);
             builder.AssignVersions();
-            foreach (Entry entry in builder.ToBatch()?.Entries ?? [])
+            foreach (Entry entry in builder.ToBatch()?.WholeEntries() ?? [])
             {
                 Take(entry);
             }

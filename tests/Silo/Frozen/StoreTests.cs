@@ -38,7 +38,8 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
 
         using TempDirectory learnerCopy = FrozenFiles.Copy("learner");
         using RocksDbHandle learner = RocksDbHandle.Open(learnerCopy.Path, blockCacheBytes: 1 << 20, isReadOnly: true);
-        MetaRows.WriteAll(new RowWriter(), AssertStored, clusterId: "", Guid.Empty, StoreState.Empty);
+        MetaRows.Write(AssertStored, clusterId: "", Guid.Empty, StoreState.Empty);
+        MetaRows.WriteRedo(AssertStored, position: default);
 
         void AssertStored(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row) =>
             Assert.True(
@@ -134,7 +135,7 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
         Assert.Equal(LocalOnly, await store.ReadLocalOnlyAsync("local"));
         Batch pending = Assert.Single(store.State.Pending);
-        Assert.Equal(PendingAfter(store.State.Applied), pending.Entries);
+        Assert.Equal(PendingAfter(store.State.Applied), pending.WholeEntries());
         Assert.Equal(RecordedAt, pending.OrderedAt);
         Assert.Equal(store.Id, store.State.View!.Primary.StoreId);
 

@@ -68,7 +68,7 @@ internal sealed partial class SimCluster
         ILookup<int, string> damaged = keys.ToLookup(_ => _pump.Random.Next(3)); // 2: on neither
 
         // At least one of the same keys must be lost for good: one that exists, and that no pending batch still has.
-        IEnumerable<Entry> pending = masters
+        IEnumerable<LoggedEntry> pending = masters
             .SelectMany(static master => master.Disk.State.Pending)
             .SelectMany(static batch => batch.Entries);
         string[] lasting =

@@ -227,7 +227,7 @@ internal sealed class AppliedLog(bool versionsAreUnique)
 
     public void Record(Guid timeline, Batch batch)
     {
-        foreach (Entry entry in batch.Entries)
+        foreach (Entry entry in batch.WholeEntries())
         {
             LastSequence = Math.Max(LastSequence, entry.Version.Sequence);
             if (_entries.TryAdd((timeline, entry.Version.Sequence), entry))

@@ -50,13 +50,13 @@ internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
     /// <summary>Returns this version from a damaged disk, applied or pending.</summary>
     public Entry? Read(KeyVersion wanted) =>
         _damaged
-            .Values.SelectMany(disk =>
-                disk.Content.State.Pending.SelectMany(static batch => batch.Entries)
-                    .Append(
-                        disk.Unreadable.Contains(wanted.Key) ? null : disk.Content.ReadAsync(wanted.Key).AsTask().Result
-                    )
+            .Values.Select(disk =>
+                wanted.Find(
+                    disk.Unreadable.Contains(wanted.Key) ? null : disk.Content.ReadAsync(wanted.Key).AsTask().Result,
+                    disk.Content.State.Pending.SelectMany(static batch => batch.Entries)
+                )
             )
-            .FirstOrDefault(entry => wanted.Matches(entry));
+            .FirstOrDefault(static entry => entry is not null);
 
     /// <summary>Does what <see cref="IQuarantine.RepairAsync"/> describes.</summary>
     public async Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(QuarantinedStore damaged, IRepairSource source)

@@ -110,7 +110,7 @@ public sealed class BackupTests : IDisposable
                     using var file = new MemoryStream();
                     await using (RocksStore store = from.Open())
                     {
-                        await store.WriteAsync(new Batch(LogPosition.Zero, entries, DateTimeOffset.UnixEpoch));
+                        await store.WriteAsync(new Batch(LogPosition.Zero, entries.Logged(), DateTimeOffset.UnixEpoch));
                         await store.BackupAsync(file);
                     }
 
@@ -134,7 +134,7 @@ public sealed class BackupTests : IDisposable
         using var file = new MemoryStream();
         await using RocksStore store = _folder.Open();
         Batch batch = StoreWrites.Next(LogPosition.Zero, ("a", "1"), ("b", "2"));
-        batch = batch with { Entries = batch.Entries.SetItem(0, batch.Entries[0] with { ExpiresAt = at }) };
+        batch = batch with { Entries = batch.Entries.SetItem(0, batch.WholeEntries()[0] with { ExpiresAt = at }) };
         await store.AppendAsync(1, batch);
         await store.ApplyAsync(batch.Last);
         await ((IStore)store).WriteBackupAsync(file, CancellationToken.None);
@@ -142,7 +142,7 @@ public sealed class BackupTests : IDisposable
         file.Position = 0;
         RocksStore.Restore(file, _other.Options);
         await using RocksStore restored = _other.Open();
-        Assert.Equal([EntryHeader.Of(batch.Entries[0])], await restored.ReadExpiredAsync(at, 10));
+        Assert.Equal([EntryHeader.Of(batch.WholeEntries()[0])], await restored.ReadExpiredAsync(at, 10));
         Assert.Empty(await restored.ReadExpiredAsync(at.AddTicks(-1), 10));
         Assert.Equal(4, restored.State.LiveBytes);
         Assert.Equal((2, 1), (restored.State.KeyCounts.KeysOf(0), restored.State.KeyCounts.ExpiringOf(0)));

@@ -1,6 +1,7 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Tests.Common;
 
 namespace Diststore.Storage.Tests.Contract;
 
@@ -112,7 +113,11 @@ public abstract partial class StoreContract
 
         Assert.All(headers.Take(500), Assert.Null);
         Assert.Equal(
-            [EntryHeader.Of(batch.Entries[3]), EntryHeader.Of(batch.Entries[1]), EntryHeader.Of(batch.Entries[0])],
+            [
+                EntryHeader.Of(batch.WholeEntries()[3]),
+                EntryHeader.Of(batch.WholeEntries()[1]),
+                EntryHeader.Of(batch.WholeEntries()[0]),
+            ],
             headers.Skip(500)
         );
     }

@@ -3,6 +3,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Storage;
+using Diststore.Tests.Common;
 
 namespace Diststore.Storage.Tests.Contract;
 
@@ -61,7 +62,7 @@ public abstract partial class StoreContract
         await Store.ApplyAsync(batch.Last);
 
         Assert.Equal(
-            EntryHeader.Of(batch.Entries[0]),
+            EntryHeader.Of(batch.WholeEntries()[0]),
             Assert.Single(await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100))
         );
     }

@@ -202,7 +202,7 @@ public abstract partial class StoreContract
                 Batch early = batch with
                 {
                     Before = new LogPosition(batch.First.Epoch, model.Last.Sequence + 1),
-                    Entries = Shift(batch.Entries),
+                    Entries = Shift(batch.WholeEntries()).Logged(),
                 };
                 Assert.Equal(
                     new AppendResult(AppendStatus.Gap, model.Last),
@@ -346,7 +346,7 @@ public abstract partial class StoreContract
         {
             foreach (Batch batch in Pending.Where(batch => batch.Last <= commit))
             {
-                foreach (Entry entry in batch.Entries)
+                foreach (Entry entry in batch.WholeEntries())
                 {
                     Content[entry.Key] = entry;
                     _orderedAt[entry.Key] = batch.OrderedAt;

@@ -2,6 +2,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Tests.Common;
 
 namespace Diststore.Storage.Tests.Contract;
 
@@ -246,7 +247,7 @@ public abstract partial class StoreContract
         Assert.Equal(["a", "b"], (await Store.ReadChangesAsync(0, int.MaxValue)).Entries.Select(entry => entry.Key));
 
         // Synced entries count as held, although they came in no batch.
-        var pulled = new Batch(new LogPosition(2, 4), Versioned(2, 4, Put("a", "5")), Time.GetUtcNow());
+        var pulled = new Batch(new LogPosition(2, 4), Versioned(2, 4, Put("a", "5")).Logged(), Time.GetUtcNow());
         Assert.Equal(AppendStatus.Persisted, (await Store.AppendAsync(3, pulled)).Status);
     }
 

@@ -6,6 +6,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Storage;
+using Diststore.Tests.Common;
 
 namespace Diststore.Storage.Tests.Contract;
 
@@ -86,7 +87,7 @@ public abstract partial class StoreContract
         Assert.Equal((0, page.Length + 4), (Store.State.Entries, Store.State.LiveBytes));
         Assert.Equal(
             batch
-                .Entries[..3]
+                .WholeEntries()[..3]
                 .Aggregate(0L, static (sum, entry) => sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry)),
             Store.State.Digest
         );
@@ -234,7 +235,7 @@ public abstract partial class StoreContract
         await Store.ApplyAsync(batch.Last);
 
         Assert.Equal(batch.Last, Store.State.Applied);
-        Assert.Equal(batch.Entries[^2], await Store.ReadAsync($"{tree}{Pages - 1}"));
+        Assert.Equal(batch.WholeEntries()[^2], await Store.ReadAsync($"{tree}{Pages - 1}"));
         Assert.Null((await ScrubAsync(Store)).Difference);
     }
 
@@ -337,7 +338,7 @@ public abstract partial class StoreContract
             Idempotency = new(ExpiredThrough: 5),
             ShortIdempotency = new(ExpiredThrough: 1),
         };
-        Batch batch = new(LogPosition.Zero, Versioned(1, 0, ExpireThrough(3)), Time.GetUtcNow());
+        Batch batch = new(LogPosition.Zero, Versioned(1, 0, ExpireThrough(3)).Logged(), Time.GetUtcNow());
         StoreState next = state.WithAppended(batch).ApplyThrough(batch.Last).Next;
         Assert.Equal((5, 1), (next.Idempotency.ExpiredThrough, next.ShortIdempotency.ExpiredThrough));
     }

@@ -75,9 +75,9 @@ public abstract partial class StoreContract : IAsyncLifetime
         Assert.Equal(batch.Last, applied.Applied);
         Assert.Empty(applied.Pending);
         Assert.Equal(2, applied.Entries);
-        Assert.Equal(batch.Entries[0], await Store.ReadAsync("a"));
-        Assert.Equal(batch.Entries.AsEnumerable(), (await Store.ScanAsync(All)).Entries);
-        Assert.Equal(batch.Entries.AsEnumerable(), (await Store.ReadChangesAsync(0, 1000)).Entries);
+        Assert.Equal(batch.WholeEntries()[0], await Store.ReadAsync("a"));
+        Assert.Equal(batch.WholeEntries().AsEnumerable(), (await Store.ScanAsync(All)).Entries);
+        Assert.Equal(batch.WholeEntries().AsEnumerable(), (await Store.ReadChangesAsync(0, 1000)).Entries);
     }
 
     [Fact]
@@ -144,10 +144,10 @@ public abstract partial class StoreContract : IAsyncLifetime
         ];
 
     private protected Batch Next(IStore store, long epoch, params (string Key, byte[]? Value)[] writes) =>
-        new(store.State.Last, Versioned(epoch, store.State.Last.Sequence, writes), Time.GetUtcNow());
+        new(store.State.Last, Versioned(epoch, store.State.Last.Sequence, writes).Logged(), Time.GetUtcNow());
 
     private protected Batch Follow(Batch batch, long epoch, params (string Key, byte[]? Value)[] writes) =>
-        new(batch.Last, Versioned(epoch, batch.Last.Sequence, writes), Time.GetUtcNow());
+        new(batch.Last, Versioned(epoch, batch.Last.Sequence, writes).Logged(), Time.GetUtcNow());
 
     /// <summary>Appends a batch that continues the log.</summary>
     private protected async Task<Batch> AppendAsync(

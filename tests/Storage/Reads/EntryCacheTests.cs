@@ -25,42 +25,29 @@ public sealed class EntryCacheTests
     }
 
     [Fact]
-    public void What_was_read_before_a_change_is_not_kept_during_or_after_it()
+    public void What_was_read_before_a_change_is_not_kept_after_it()
     {
         var cache = new EntryCache(100 * Size);
         int before = cache.GenerationOf("a");
-        cache.StartChange(["a"]);
-        int during = cache.GenerationOf("a");
         cache.Offer(E("a", 1), before);
-        cache.Offer(E("a", 1), during);
-        Assert.False(cache.TryGet("a", out _));
-        cache.EndChange(["a"]);
+        cache.Replace("a", entry: null);
         cache.Offer(E("a", 1), before);
-        cache.Offer(E("a", 1), during);
         Assert.False(cache.TryGet("a", out _));
+        Assert.Equal(0, cache.Bytes);
 
         cache.Offer(E("a", 2), cache.GenerationOf("a"));
         Assert.True(cache.TryGet("a", out Entry? kept) && kept.Version.Sequence == 2);
-        cache.StartChange(["a"]);
-        Assert.False(cache.TryGet("a", out _));
-        Assert.Equal(0, cache.Bytes);
+        cache.Replace("a", E("a", 3));
+        Assert.True(cache.TryGet("a", out kept) && kept.Version.Sequence == 3);
     }
 
     [Fact]
-    public void A_large_change_empties_the_cache()
+    public void A_value_that_is_too_long_removes_the_former_one()
     {
         var cache = new EntryCache(100 * Size);
-        cache.Offer(E("a", 1), cache.GenerationOf("a"));
-        int before = cache.GenerationOf("b");
-        string[] keys = [.. Enumerable.Range(0, 5000).Select(i => $"x{i}")];
-        cache.StartChange(keys);
+        cache.Replace("a", E("a", 1));
+        cache.Replace("a", E("a", 2) with { Value = new byte[100 * Size] });
         Assert.False(cache.TryGet("a", out _));
-        cache.Offer(E("b", 1), before);
-        cache.EndChange(keys);
-        cache.Offer(E("b", 1), before);
-        Assert.False(cache.TryGet("b", out _));
-        cache.Offer(E("b", 1), cache.GenerationOf("b"));
-        Assert.True(cache.TryGet("b", out _));
     }
 
     private static Entry E(string key, long sequence) => new(key, [1], null, new LogPosition(1, sequence));

@@ -4,6 +4,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Repair;
+using Diststore.Tests.Common;
 
 namespace Diststore.Storage.Tests.Repair;
 
@@ -305,7 +306,7 @@ public sealed class RepairTests : IDisposable
                     );
                 }
 
-                var batch = new Batch(last, entries.ToImmutable(), DateTimeOffset.UnixEpoch);
+                var batch = new Batch(last, entries.Logged(), DateTimeOffset.UnixEpoch);
                 await store.AppendAsync(1, batch);
                 await store.ApplyAsync(batch.Last);
             }

@@ -38,21 +38,16 @@ public sealed class RowCacheTests : IDisposable
     }
 
     [Fact]
-    public void A_row_that_was_read_before_or_during_a_write_is_refused()
+    public void A_row_that_was_read_before_a_write_is_refused()
     {
         long before = _cache.Generation;
         _cache.Offer(Key(1), [1], before);
         Assert.Equal([1], Find(1));
 
         List<RowCache.Change> deletion = [_cache.Prepare(Key(1), [])];
-        _cache.BeginWrite(deletion);
-        Assert.Null(Find(1));
-        long during = _cache.Generation;
-        _cache.Offer(Key(1), [1], during);
-        Assert.Null(Find(1));
-        _cache.EndWrite(deletion);
+        Assert.Equal([1], Find(1));
+        _cache.Replace(deletion);
         _cache.Offer(Key(1), [1], before);
-        _cache.Offer(Key(1), [1], during);
 
         Assert.Equal([], Find(1)!); // the cache knows that the key is absent
     }
@@ -83,12 +78,7 @@ public sealed class RowCacheTests : IDisposable
 
     private static byte[] Key(int number) => Encoding.UTF8.GetBytes($"key-{number}");
 
-    private void Write(int key, byte[] row)
-    {
-        List<RowCache.Change> changes = [_cache.Prepare(Key(key), row)];
-        _cache.BeginWrite(changes);
-        _cache.EndWrite(changes);
-    }
+    private void Write(int key, byte[] row) => _cache.Replace([_cache.Prepare(Key(key), row)]);
 
     private byte[]? Find(int key) =>
         _cache.TryGet(Key(key), new byte[RowCache.MaxRecordBytes], out ReadOnlySpan<byte> row) ? row.ToArray() : null;

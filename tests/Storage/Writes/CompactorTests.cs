@@ -85,7 +85,7 @@ public sealed class CompactorTests : IDisposable
                 DateTimeOffset tomorrow = _time.GetUtcNow().AddDays(1);
                 batch = batch with
                 {
-                    Entries = [.. batch.Entries.Select(entry => entry with { ExpiresAt = tomorrow })],
+                    Entries = [.. batch.WholeEntries().Select(entry => entry with { ExpiresAt = tomorrow })],
                 };
                 await store.WriteAsync(batch);
             }

@@ -33,7 +33,7 @@ public sealed class GroupCommitterTests : IDisposable
         Assert.Equal(Enumerable.Range(1, Count).Select(i => (long)i), results.Select(result => result.Last.Sequence));
         Assert.Equal((last, Count), (store.State.Last, store.State.Pending.Count));
         Assert.InRange(counts.Fsyncs, 1, Count / 4);
-        Assert.Equal(Count, counts.Batches);
+        Assert.Equal(1 + Count, counts.Batches); // the opening has folded
     }
 
     [Fact]
@@ -44,7 +44,7 @@ public sealed class GroupCommitterTests : IDisposable
         for (int i = 1; i <= 10; i++)
         {
             await store.WriteAsync(("a", $"{i}"));
-            Assert.Equal(i, counts.Fsyncs);
+            Assert.Equal(1 + i, counts.Fsyncs); // the opening has folded
         }
     }
 

@@ -56,13 +56,8 @@ internal sealed class VersionReader(NodeContext context, LocalCache cache)
             return cached;
         }
 
-        IEnumerable<Entry> pendingEntries = context.State.Pending.SelectMany(static batch => batch.Entries);
-        Entry? pending = pendingEntries.FirstOrDefault(entry => wanted.Matches(entry));
-        if (pending is not null)
-        {
-            return pending;
-        }
+        IEnumerable<LoggedEntry> pending = context.State.Pending.SelectMany(static batch => batch.Entries);
 
-        return await context.Quarantine.ReadVersionAsync(wanted);
+        return wanted.Find(applied, pending) ?? await context.Quarantine.ReadVersionAsync(wanted);
     }
 }

@@ -47,7 +47,7 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
             return;
         }
 
-        foreach (Entry entry in batch.Entries.Where(static entry => !SystemKeys.IsSystem(entry.Key)))
+        foreach (LoggedEntry entry in batch.Entries.Where(static entry => !SystemKeys.IsSystem(entry.Key)))
         {
             var change = new ChangedKey(entry.Key, entry.Version);
             if (IsBusy(entry.Key) && !entry.IsTombstone)

@@ -81,7 +81,7 @@ internal sealed class IdempotencyRangeExpiry(
         }
     }
 
-    private bool IsRecord(Entry entry) =>
+    private bool IsRecord(LoggedEntry entry) =>
         isShortLived ? SystemKeys.IsShortIdempotencyRecord(entry.Key) : SystemKeys.IsIdempotencyRecord(entry.Key);
 
     private void TakeCheckpointIfDue()

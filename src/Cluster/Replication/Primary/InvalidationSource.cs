@@ -60,8 +60,12 @@ internal sealed class InvalidationSource(
         InvalidationPage page = changes.PageAfter(since, readSource.Current.Age(context.Time));
 
         // The changes in memory do not reach back far enough. Read the older changes from the store, so that the node
-        // need not clear its local cache.
-        if (page.RequiresReset && since is { } start)
+        // need not clear its local cache. A node that a flood of writes has left behind would get no complete page.
+        if (
+            page.RequiresReset
+            && since is { } start
+            && changes.End.Sequence - start.Sequence < RecentChanges.MaxChanges
+        )
         {
             ChangePage stored = await context.Store.ReadChangesAsync(start.Sequence, MaxReadBytes);
             if (stored.IsComplete && start.Sequence >= stored.CompactedThrough)

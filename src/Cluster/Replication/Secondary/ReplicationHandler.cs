@@ -190,7 +190,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         if (_epochOfUnknownEntry != view.Epoch)
         {
             _epochOfUnknownEntry = view.Epoch;
-            context.Log.UnknownEntryRefused(view.Primary.Name, UnknownEntries.Find(batch.Entries)!);
+            context.Log.UnknownEntryRefused(view.Primary.Name, UnknownEntries.Find(batch)!);
         }
     }
 

@@ -19,4 +19,14 @@ public readonly record struct KeyVersion([property: Id(0)] string Key, [property
         bool isEpochKnown = Version.Epoch != 0;
         return isEpochKnown ? entry.Version == Version : entry.Version.Sequence == Version.Sequence;
     }
+
+    /// <summary>Returns this version if it is the key's applied entry, or results from a later change; else null.</summary>
+    public Entry? Find(Entry? applied, IEnumerable<LoggedEntry> changes)
+    {
+        (string key, long sequence) = (Key, Version.Sequence);
+        Entry? entry = Matches(applied)
+            ? applied
+            : LoggedEntry.Restore(applied, changes.Where(one => one.Key == key && one.Version.Sequence <= sequence));
+        return Matches(entry) ? entry : null;
+    }
 }

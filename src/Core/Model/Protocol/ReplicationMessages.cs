@@ -37,7 +37,7 @@ public sealed record WriteReply([property: Id(0)] WriteResult Result, [property:
 [GenerateSerializer, Immutable, Alias("diststore.batch")]
 public sealed record Batch(
     [property: Id(0)] LogPosition Before,
-    [property: Id(1)] ImmutableArray<Entry> Entries,
+    [property: Id(1)] ImmutableArray<LoggedEntry> Entries,
     [property: Id(2)] DateTimeOffset OrderedAt,
     [property: Id(3)] Message[]? Messages = null
 )
@@ -55,7 +55,16 @@ public sealed record Batch(
             .Select(static entry => new ChangedKey(entry.Key, entry.Version));
 
     /// <summary>Returns the approximate memory of its entries and messages, in bytes.</summary>
-    public long CountBytes() => Entries.Sum(static entry => (long)entry.SizeBytes) + Message.SizeOf(Messages ?? []);
+    public long CountBytes()
+    {
+        long bytes = Message.SizeOf(Messages ?? []);
+        foreach (LoggedEntry entry in Entries)
+        {
+            bytes += entry.SizeBytes;
+        }
+
+        return bytes;
+    }
 }
 
 /// <summary>

@@ -177,7 +177,7 @@ public sealed record StoreState(
             return AppendStatus.StaleEpoch;
         }
 
-        if (UnknownEntries.Find(batch.Entries) is not null)
+        if (UnknownEntries.Find(batch) is not null)
         {
             return AppendStatus.UnknownEntry;
         }
@@ -267,11 +267,11 @@ public sealed record StoreState(
         long through = 0;
         foreach (Batch batch in applied)
         {
-            foreach (Entry entry in batch.Entries)
+            foreach (LoggedEntry entry in batch.Entries)
             {
                 if (entry.Key == key)
                 {
-                    through = Math.Max(through, SystemKeys.ReadSequence(entry));
+                    through = Math.Max(through, SystemKeys.ReadSequence(entry.Whole!));
                 }
             }
         }
@@ -521,8 +521,12 @@ public sealed record StoreState(
             // The log continues at a new position after the highest entry, so no sequence is used twice. Learners and
             // watchers cannot continue from an earlier position, because changes may be missing. If pending batches
             // follow the highest entry, the log continues at that entry instead. These batches then keep their
-            // positions, so a watcher that has seen one of them can continue.
-            ImmutableList<Batch> pending = PendingAfter(highestVersion);
+            // positions, so a watcher that has seen one of them can continue. But the base of a patch may be missing.
+            ImmutableList<Batch> pending =
+            [
+                .. PendingAfter(highestVersion)
+                    .TakeWhile(static batch => batch.Entries.All(static entry => entry.Patch is null)),
+            ];
             LogPosition start =
                 pending.Count > 0 ? highestVersion : new LogPosition(view.Epoch, highestVersion.Sequence + 1);
             started = started with

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Model.Stores;
 
@@ -10,11 +11,17 @@ namespace Diststore.Core.Model.Stores;
 internal static class UnknownEntries
 {
     /// <summary>Describes the kind of the first unknown entry. Returns null if all are known.</summary>
-    public static string? Find(ImmutableArray<Entry> entries)
+    public static string? Find(ImmutableArray<Entry> entries) => Find(entries, static entry => entry);
+
+    /// <inheritdoc cref="Find(ImmutableArray{Entry})"/>
+    public static string? Find(Batch batch) => Find(batch.Entries, static entry => entry);
+
+    private static string? Find<T>(ImmutableArray<T> entries, Func<T, LoggedEntry> convert)
     {
-        foreach (Entry entry in entries)
+        foreach (T one in entries)
         {
             // A tombstone of any kind can be applied. So an older node can sync once the unknown entries are deleted.
+            LoggedEntry entry = convert(one);
             if (entry.IsTombstone)
             {
                 continue;

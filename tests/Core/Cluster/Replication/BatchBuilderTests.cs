@@ -8,6 +8,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
+using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Cluster.Replication;
 
@@ -65,7 +66,7 @@ public sealed class BatchBuilderTests
 
         Assert.Equal(held is null ? WriteOutcome.Created : WriteOutcome.Replaced, evaluation.Status);
         Assert.Equal(sum, $"{Assert.Single(evaluation.Results!).Number}");
-        Entry entry = Assert.Single(batch!.Entries);
+        Entry entry = Assert.Single(batch!.WholeEntries());
         Assert.Equal(sum, Encoding.ASCII.GetString(entry.Value!));
         Assert.Equal(held is null ? "text/plain" : "text/x", entry.Format.ContentType);
         Assert.Equal(held is null ? Now.AddMinutes(1) : Now.AddHours(1), entry.ExpiresAt);
@@ -77,7 +78,7 @@ public sealed class BatchBuilderTests
         Hold("k", "value", expiresAt: Now.AddHours(1));
 
         (WriteEvaluation evaluation, Batch? batch) = Evaluate(Transaction.Of(Touch("k", TimeSpan.FromMinutes(5))));
-        Entry entry = Assert.Single(batch!.Entries);
+        Entry entry = Assert.Single(batch!.WholeEntries());
         Assert.Equal(WriteOutcome.Replaced, evaluation.Status);
         Assert.Equal(
             ("value", "text/x", new LogPosition(Epoch, 11)),
@@ -269,7 +270,7 @@ public sealed class BatchBuilderTests
         );
         Assert.Equal(WriteOutcome.Done, evaluation.Status);
         Assert.Equal([true, false], batch!.Entries.Select(static entry => entry.IsTombstone));
-        Assert.Equal("1", Encoding.ASCII.GetString(batch.Entries[1].Value!));
+        Assert.Equal("1", Encoding.ASCII.GetString(batch.WholeEntries()[1].Value!));
     }
 
     [Fact]

@@ -78,7 +78,7 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
     [InlineData(2, true)]
     public async Task A_client_reads_what_it_has_written(int index, bool isReplay)
     {
-        Entry written = _batch.Entries[index];
+        Entry written = _batch.WholeEntries()[index];
         _pair.OnWrite = _ => new WriteReply(
             new(WriteOutcome.Created, written.Version, Node: "", Timeline: _pair.View!.Timeline, IsReplay: isReplay)
         );

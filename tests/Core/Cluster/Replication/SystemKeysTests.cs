@@ -133,7 +133,11 @@ public sealed class SystemKeysTests : IAsyncLifetime
         LogPosition last = _store.State.Last;
         batch = new Batch(
             last,
-            [.. batch.Entries.Select((entry, i) => entry with { Version = new LogPosition(1, last.Sequence + 1 + i) })],
+            [
+                .. batch
+                    .WholeEntries()
+                    .Select((entry, i) => entry with { Version = new LogPosition(1, last.Sequence + 1 + i) }),
+            ],
             default
         );
         await _store.AppendAsync(1, batch);

@@ -74,11 +74,11 @@ internal sealed class DeferredTaskRunner(
     /// <summary>Counts the B+tree pages that an applied batch wrote or deleted.</summary>
     public void OnApplied(Batch batch)
     {
-        foreach (Entry entry in batch.Entries)
+        foreach (LoggedEntry entry in batch.Entries)
         {
             if (SystemKeys.IsPage(entry.Key))
             {
-                long pages = entry.Value is null ? -1 : 1 + (entry.Value.Length / BytesPerPage);
+                long pages = entry.IsTombstone ? -1 : 1 + (entry.ValueBytes / BytesPerPage);
                 _pageDebt = Math.Max(0, _pageDebt + pages);
             }
         }

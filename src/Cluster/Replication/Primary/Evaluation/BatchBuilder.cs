@@ -21,7 +21,7 @@ namespace Diststore.Cluster.Replication.Primary.Evaluation;
 /// </param>
 internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage usage)
 {
-    private readonly ImmutableArray<Entry>.Builder _entries = ImmutableArray.CreateBuilder<Entry>();
+    private readonly ImmutableArray<LoggedEntry>.Builder _entries = ImmutableArray.CreateBuilder<LoggedEntry>();
 
     // By B+tree id: the number of tree references that this batch adds, less those that it replaces. A rename does
     // both.
@@ -219,8 +219,8 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     private void Add(Entry change, string? writer)
     {
         Entry entry = change with { Version = new LogPosition(keys.FirstPosition.Epoch, LastPosition.Sequence + 1) };
-        _entries.Add(entry);
         KeyState former = keys.Stored.GetValueOrDefault(entry.Key);
+        _entries.Add(LoggedEntry.Replacing(former, entry));
         if (keys.HistoryKeys.Contains(entry.Key) && !SystemKeys.IsSystem(entry.Key))
         {
             Replacements.Add(new Replacement(entry, former, writer));

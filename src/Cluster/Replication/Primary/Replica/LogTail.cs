@@ -42,10 +42,10 @@ internal sealed class LogTail
         Epochs = Epochs.With(batch.First.Epoch, batch.First.Sequence);
     }
 
-    /// <summary>Removes the oldest committed batches while the size limit is exceeded.</summary>
-    public void Trim(long committedSequence)
+    /// <summary>Removes the oldest committed batches while a size limit is exceeded.</summary>
+    public void Trim(long committedSequence, long maxBytes = MaxBytes)
     {
-        while (_bytes > MaxBytes && _batches.First is { } first && first.Value.Last.Sequence <= committedSequence)
+        while (_bytes > maxBytes && _batches.First is { } first && first.Value.Last.Sequence <= committedSequence)
         {
             _bytes -= first.Value.CountBytes();
             Start = first.Value.Last;

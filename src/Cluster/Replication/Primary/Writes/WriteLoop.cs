@@ -226,7 +226,8 @@ internal sealed class WriteLoop(
         if (!primary.HasEnded)
         {
             _inFlight?.Trace?.End((otherMaster.SynchronousReplica ?? primary.View.Partner)?.Name);
-            log.Trim(batch.Last.Sequence);
+            // Only a learner needs committed batches. Keeping them would make the garbage collector move each entry.
+            log.Trim(batch.Last.Sequence, primary.View.OtherInSync ? 0 : LogTail.MaxBytes);
             onApplied(batch);
         }
     }
