@@ -39,6 +39,24 @@ public sealed class VoterProcessTests
         IEnumerable<bool> Answers(int seenBy) => voters.ReportOf(seenBy).Voters.Select(static voter => voter.Answers);
     }
 
+    /// <summary>A stopping master keeps its role unless most voters report as such.</summary>
+    [Fact]
+    public async Task Each_voter_knows_a_change_of_the_voters_when_its_command_ends()
+    {
+        await using VoterGroup voters = await VoterGroup.StartAsync();
+        SiloSettings settings = voters.SettingsOf(0);
+        using var operate = new VoterOperator(settings.Voter, settings);
+        string others = $"{settings.Cluster.Join[1]} {settings.Cluster.Join[2]}";
+
+        await operate.RunAsync($"remove {others}");
+        Assert.Equal([1, 0, 0], CountKnownVoters());
+
+        await operate.RunAsync($"add {others}");
+        Assert.Equal([3, 3, 3], CountKnownVoters());
+
+        int[] CountKnownVoters() => [.. Enumerable.Range(0, 3).Select(number => voters.ReportOf(number).Voters.Length)];
+    }
+
     /// <summary>Otherwise an idle cluster would keep its disks busy.</summary>
     [Fact]
     public async Task Reads_write_nothing_to_disk()

@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using System.Text.Json;
 using Diststore.Cluster.Paxos;
+using Diststore.Core.Concurrency;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
@@ -22,6 +23,7 @@ public sealed class VoterOperator : IDisposable
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan SilenceTimeout = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan AnnounceTimeout = TimeSpan.FromSeconds(10);
 
     private readonly ServiceProvider _services;
     private readonly VoterConnections _connections;
@@ -332,10 +334,22 @@ public sealed class VoterOperator : IDisposable
             throw new ConfigurationException("The voters have changed meanwhile. Look at them, and try again.");
         }
 
+        await AnnounceChangeAsync(next.Concat(leaving));
+
         // Returns true if a joining voter takes this voter's address. That happens if a voter has lost its disk, and so
         // answers with a new id.
         bool IsReplaced(VoterId voter) =>
             joining.Exists(other => other.Address == voter.Address && other.Id != voter.Id);
+    }
+
+    // A process learns whether it is a voter only from its own read, which could come half a minute later. Until then a
+    // stopping master would find no majority among the other nodes, and would stop without a restart grace.
+    // The change is stored already, so a voter that is down does not fail it. That voter reads when it starts.
+    private async Task AnnounceChangeAsync(IEnumerable<VoterId> voters)
+    {
+        IEnumerable<string> addresses = voters.Select(static voter => voter.Address).Union(_options.JoinAddresses);
+        IEnumerable<Task> reads = addresses.Select(address => _connections.At(address).GetAsync());
+        await Task.WhenAll(reads).WaitAsync(AnnounceTimeout, TimeProvider.System).IgnoreFailure();
     }
 
     // Returns the voters at the addresses to remove. Throws if an address belongs to no voter.
