@@ -201,6 +201,21 @@ public sealed class AvailabilityTests
         );
     }
 
+    [Theory]
+    [InlineData(PrimaryProblems.SecondaryLost, false, "start or repair the witness c, or start the master b")]
+    [InlineData(PrimaryProblems.SecondaryLost, true, "start or repair the witness c, or wait until b has copied")]
+    [InlineData(PrimaryProblems.WitnessFull, false, "the disk or the log of the witness c is full; free disk space")]
+    public void The_advice_for_a_second_disk_first_names_the_nodes(PrimaryProblems trouble, bool syncs, string advice)
+    {
+        var witness = new Witness(new MasterId("c", Guid.NewGuid(), Guid.NewGuid()), B, LogId: 4);
+        var view = new MasterView(4, Guid.Empty, A, Other: syncs ? B : null, OtherInSync: false, Witness: witness);
+
+        string text = RefusalText.OfSecondDisk(view, trouble);
+
+        Assert.StartsWith($"writes wait for a second disk: {advice}", text);
+        Assert.Contains("if a majority of the voters runs, 'diststore config set Masters:AllowOneDisk true'", text);
+    }
+
     private static ClusterObservation With(PrimaryProblems problems) => Healthy with { Primary = problems };
 
     private static async Task SaysAsync(ClusterObservation seen, Availability now, HealthLevel level)

@@ -1,5 +1,6 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Writes;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Writes;
 
 namespace Diststore.Cluster.Replication.Primary;
@@ -40,7 +41,7 @@ internal sealed class SecondDiskWatch(NodeContext context, PrimaryState primary,
         if (primary.HasLackedSecondDisk)
         {
             context.Log.WritesWaitForDisk(primary.ReasonToRefuseOnArrival!);
-            context.Events.WritesWaitForDisk(primary.ReasonToRefuseOnArrival!);
+            context.Events.WritesWaitForDisk(RefusalText.AdviseOnSecondDisk(primary.View, primary.WitnessTrouble));
         }
         else
         {

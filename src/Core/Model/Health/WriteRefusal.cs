@@ -85,6 +85,8 @@ public static class RefusalText
     public const string TooManySnapshots = "too many strong multi-key reads are in progress; try again later";
     public const string LargeIsOff = "this command has too many keys or bytes, and large commands are turned off";
 
+    public const string TimeIsOpen = "writes with an expiry wait";
+
     public const string BacklogFull = "the subscribers lag too far behind; publish more slowly";
     public const string LargeWriteRuns = "a large command is running; try again";
 
@@ -154,22 +156,30 @@ public static class RefusalText
         };
     }
 
-    /// <summary>Says what the writes of a primary without a second disk wait for.</summary>
-    public static string OfSecondDisk(MasterView view, PrimaryProblems problems)
+    /// <summary>Says that writes wait for a second disk, and what to do.</summary>
+    public static string OfSecondDisk(MasterView view, PrimaryProblems problems) =>
+        $"writes wait for a second disk: {AdviseOnSecondDisk(view, problems)}";
+
+    /// <summary>Says how an operator lets the writes of a primary without a second disk go on.</summary>
+    public static string AdviseOnSecondDisk(MasterView view, PrimaryProblems problems)
     {
-        string awaited = view.Other is { } learner
-            ? $"{learner.Name} has copied the data"
-            : "another node with Masters:Eligible=true runs, has room, and has copied the data";
-        if (view.Witness is { } witness)
+        const string EligibleNode = "another node with Masters:Eligible=true that has room";
+        string? missingMaster = view.Witness?.Former.Name ?? view.RestartGrace?.Name;
+        string advice = (view.Other, missingMaster) switch
         {
-            string cure = problems.HasFlag(PrimaryProblems.WitnessFull)
-                ? "has room on its disk and in its log"
-                : "answers and writes again";
-            awaited = $"the witness {witness.Node.Name} {cure}, or until {awaited}";
+            ({ } learner, _) => $"wait until {learner.Name} has copied the data",
+            (null, { } name) => $"start the master {name} or {EligibleNode}",
+            _ => $"start {EligibleNode}",
+        };
+        if (view.Witness?.Node.Name is { } witness)
+        {
+            advice = problems.HasFlag(PrimaryProblems.WitnessFull)
+                ? $"the disk or the log of the witness {witness} is full; free disk space there, or {advice}"
+                : $"start or repair the witness {witness}, or {advice}";
         }
 
-        return $"writes wait for a second disk, until {awaited}; "
-            + "'diststore config set Masters:AllowOneDisk true' lets them go on with one";
+        return $"{advice}; if a majority of the voters runs, "
+            + "'diststore config set Masters:AllowOneDisk true' lets writes go on with one disk";
     }
 
     // Suggests a forced election only after the repair. An election before the repair would lose the data that the
