@@ -273,7 +273,8 @@ public sealed class MasterRegistry : IRegistry
         }
 
         MasterView withGrace = FailoverPolicy.WithoutOther(view, view.Primary, detector) with { RestartGrace = grace };
-        var change = new ViewChange(withGrace, $"{master.Name} stops, for at most {grace.Duration}");
+        string duration = EventRecorder.FormatDuration(grace.Duration);
+        var change = new ViewChange(withGrace, $"{master.Name} stops, for at most {duration}");
         return await ReplaceAsync(stored, change);
     }
 
@@ -717,18 +718,28 @@ public sealed class MasterRegistry : IRegistry
             return RoleResult.Refused(RefusalCode.NotAllowed, detail, stored.View);
         }
 
-        MasterId? master = stored.View?.InSyncSet.FirstOrDefault(member => member.Name == node);
+        // A master that has returned keeps its maintenance while it syncs.
+        bool endsMaintenance = time == TimeSpan.Zero;
+        MasterId? master =
+            endsMaintenance && stored.View?.Other?.Name == node
+                ? stored.View.Other
+                : stored.View?.InSyncSet.FirstOrDefault(member => member.Name == node);
         RestartGrace? grace = stored.View?.RestartGrace?.Name == node ? stored.View.RestartGrace : null;
         bool isMasterOrInGrace = master is not null || grace is not null;
         if (stored.View is not { } view || view.IsSplitBrain || !isMasterOrInGrace)
         {
-            return _transport.Members.Contains(node)
-                ? RoleResult.Refused(RefusalCode.NotAllowed, $"{node} is not a master in sync", stored.View)
-                : RoleResult.Refused(RefusalCode.UnknownNode, $"no live node has the name {node}", stored.View);
+            if (!_transport.Members.Contains(node))
+            {
+                return RoleResult.Refused(RefusalCode.UnknownNode, $"no live node has the name {node}", stored.View);
+            }
+
+            // A maintenance ends by itself when its master is replaced.
+            return endsMaintenance && !isMasterOrInGrace
+                ? new RoleResult(View: stored.View)
+                : RoleResult.Refused(RefusalCode.NotAllowed, $"{node} is not a master in sync", stored.View);
         }
 
         Guid store = master?.StoreId ?? grace!.StoreId;
-        bool endsMaintenance = time == TimeSpan.Zero;
         bool hasMaintenance = Maintenance.All(view.Maintenance).Any(one => one.StoreId == store);
         if (endsMaintenance && grace is null && !hasMaintenance)
         {

@@ -204,7 +204,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     internal void WitnessFailed(string reason) => Bad(WitnessKind, $"{node} cannot keep the log of a witness", reason);
 
-    internal void WritesWaitForDisk(string reason) => Bad(WitnessKind, "Writes wait for a second disk", reason);
+    internal void WritesWaitForDisk(string advice) => Bad(WitnessKind, "Writes wait for a second disk", advice);
 
     internal void WritesGoOn() => Good(WitnessKind, "Writes no longer wait for a second disk");
 
@@ -361,7 +361,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     private static string RequestedWith(string? token) =>
         token is null ? "requested without an access token" : $"requested with the access token {token}";
 
-    private static string FormatDuration(TimeSpan time) =>
+    internal static string FormatDuration(TimeSpan time) =>
         time switch
         {
             { TotalSeconds: < 10 } => time.TotalSeconds.ToString("0.0 's'", CultureInfo.InvariantCulture),

@@ -79,7 +79,7 @@ public interface IRegistry
 
     /// <summary>
     /// Gives the named master a restart grace if it stops within <paramref name="time"/>. For operators. A time of zero
-    /// ends the maintenance and its restart grace. Refused if the node is not a master in sync.
+    /// ends the maintenance and its restart grace. Only a master in sync can begin a maintenance.
     /// </summary>
     [Alias("StartMaintenance"), ResponseTimeout(CallTimeouts.Limit)]
     Task<RoleResult> StartMaintenanceAsync(string node, TimeSpan time);

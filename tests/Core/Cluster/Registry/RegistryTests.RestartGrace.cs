@@ -1,8 +1,10 @@
 using Diststore.Cluster.Registry;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Views;
 using Diststore.Tests.Common;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests.Cluster.Registry;
 
@@ -218,6 +220,50 @@ public sealed partial class RegistryTests
         MasterView view = _nodes.View!;
         Assert.Equal(outcome, (await registry.StartMaintenanceAsync(node, TimeSpan.FromSeconds(1))).Refusal?.Code);
         Assert.Equal(view, _nodes.View);
+    }
+
+    [Fact]
+    public async Task The_end_of_a_maintenance_is_done_already_if_the_node_is_no_master()
+    {
+        MasterRegistry registry = Pair(TimeSpan.Zero);
+        MasterView view = _nodes.View!;
+
+        Assert.True((await registry.StartMaintenanceAsync("c", TimeSpan.Zero)).IsDone);
+        RoleResult mistyped = await registry.StartMaintenanceAsync("typo", TimeSpan.Zero);
+
+        Assert.Equal(RefusalCode.UnknownNode, mistyped.Refusal?.Code);
+        Assert.Equal(view, _nodes.View);
+    }
+
+    [Fact]
+    public async Task A_maintenance_can_be_ended_while_the_returned_master_syncs()
+    {
+        MasterRegistry registry = Pair(TimeSpan.Zero);
+        FakeNode b = _nodes["b"];
+        await registry.StartMaintenanceAsync("b", TimeSpan.FromMinutes(10));
+        await LeaveAsync(registry, b);
+        _nodes.Add("b", keys: 1, b.Id.StoreId);
+        await RoundsAsync(registry, 1);
+
+        Assert.True((await registry.StartMaintenanceAsync("b", TimeSpan.Zero)).IsDone);
+
+        Assert.Null(_nodes.View!.Maintenance);
+    }
+
+    [Fact]
+    public async Task An_event_rounds_the_time_of_a_restart_grace()
+    {
+        Pair(TimeSpan.Zero);
+        List<EventDraft> events = [];
+        var recorder = new EventRecorder("a", events.Add);
+        var log = NullLogger<MasterRegistry>.Instance;
+        var registry = new MasterRegistry(_nodes, _nodes, _time, new Random(1), log, events: recorder);
+        await registry.StartMaintenanceAsync("b", TimeSpan.FromMinutes(10));
+        await RoundsAsync(registry, 2);
+
+        await LeaveAsync(registry, _nodes["b"]);
+
+        Assert.Contains("b stops, for at most 10 min", events.Select(static draft => draft.Detail));
     }
 
     [Fact]
