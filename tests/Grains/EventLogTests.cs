@@ -2,6 +2,7 @@ using Diststore.Contracts;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Grains.Events;
+using Diststore.Tests.Common;
 
 namespace Diststore.Grains.Tests;
 
@@ -86,6 +87,17 @@ public sealed class EventLogTests
         _log.Add([Event("y", At, "joined"), Event("z", At.AddDays(-1), "joined")]);
         Assert.Equal("z", Assert.Single(_log.Read(first.Log, first.Through).Events).Id);
         Assert.Equal(3, _log.Read(Guid.NewGuid(), first.Through).Events.Length);
+    }
+
+    [Fact]
+    public void A_node_with_a_wrong_clock_dates_its_events_by_the_time_of_the_cluster()
+    {
+        var log = new EventLog("c", new TestTime { Start = At.AddHours(2) }) { ClusterTime = static () => At };
+
+        log.Record(new EventDraft("sync", EventLevel.Info, "c syncs"));
+        log.Record(new EventDraft("lost", EventLevel.Bad, "b is lost") { Time = At.AddHours(2).AddSeconds(-5) });
+
+        Assert.Equal([At, At.AddSeconds(-5)], log.Latest(10).Select(static one => one.Time));
     }
 
     [Fact]

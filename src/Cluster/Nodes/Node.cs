@@ -239,6 +239,9 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <inheritdoc cref="ClusterObserver.MissingSince"/>
     public DateTimeOffset? MissingSince(string master) => _observer.MissingSince(master);
 
+    /// <summary>The cluster's time; null while this node does not know it. Thread-safe.</summary>
+    public DateTimeOffset? ClusterTime => _context.Clock.Certain;
+
     /// <inheritdoc cref="NodeContext.UtcNow"/>
     internal DateTimeOffset UtcNow => _context.UtcNow;
 

@@ -33,7 +33,7 @@ public enum EventLevel
 
 /// <summary>An event of the cluster.</summary>
 /// <param name="Id">Identifies the event. All nodes use the same id.</param>
-/// <param name="Time">When it happened, by the clock of the node that recorded it.</param>
+/// <param name="Time">When it happened, by the cluster's time if the recording node knew it.</param>
 /// <param name="Node">The node that the event is about. By default, this is the node that recorded the event.</param>
 /// <param name="Kind">The kind of the event, for programs.</param>
 /// <param name="Level">The importance.</param>

@@ -17,6 +17,7 @@ public sealed class EventLog
     public const int MaxPerMinute = 30;
 
     private static readonly TimeSpan Minute = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan ClockTolerance = TimeSpan.FromSeconds(2);
 
     private readonly TimeProvider _time;
     private readonly Guid _eventLogId = Guid.NewGuid();
@@ -41,6 +42,9 @@ public sealed class EventLog
 
     /// <summary>Records the events of this node.</summary>
     public EventRecorder Recorder { get; }
+
+    /// <summary>Returns the cluster's time, or null while the node does not know it. Must be thread-safe.</summary>
+    internal Func<DateTimeOffset?> ClusterTime { get; set; } = static () => null;
 
     internal string Node { get; }
 
@@ -70,7 +74,10 @@ public sealed class EventLog
             // SharedId is set if several nodes can record the same event, and is the same on all of them. IsSeenByAll
             // means that every node records the event itself, so the event need not be sent.
             string id = draft.SharedId ?? NextEventId();
-            StoreIfNewOrEarlier(draft.ToEvent(id, _time.GetUtcNow(), Node), isToSend: !draft.IsSeenByAll);
+            DateTimeOffset now = _time.GetUtcNow();
+            TimeSpan correction = FindCorrection(now);
+            EventDraft corrected = draft with { Time = draft.Time + correction };
+            StoreIfNewOrEarlier(corrected.ToEvent(id, now + correction, Node), isToSend: !draft.IsSeenByAll);
             DropEventsBeyondLimit();
             recorded = _nextRecorded;
             _nextRecorded = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -143,6 +150,14 @@ public sealed class EventLog
 
             return new EventPage(_eventLogId, _revision, [.. unread.Select(static stored => stored.Event)]);
         }
+    }
+
+    // The events of all nodes are sorted by time, so those of a wrong clock would stay at one end. A clock that is
+    // nearly right orders them better than this node's copy of the cluster's time, which lags by a call.
+    private TimeSpan FindCorrection(DateTimeOffset now)
+    {
+        TimeSpan correction = (ClusterTime() ?? now) - now;
+        return correction.Duration() > ClockTolerance ? correction : TimeSpan.Zero;
     }
 
     private string NextEventId()
