@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;
@@ -45,6 +46,12 @@ internal sealed class FlushCommand(Session session, int? database)
             "ERR FLUSHALL, and FLUSHDB in database 0, also delete the keys of HTTP clients, "
                 + "so they need Redis:AllowFlush=true; or use another database"
         );
+
+        KeyRights rights = session.User.Keys;
+        if (rights.Writable.Below(Databases.PrefixOf(database ?? 0)) is [])
+        {
+            throw new CommandException($"NOPERM this access token {rights.Describe(writes: true)}");
+        }
 
         // ASYNC is accepted and ignored. In Redis, ASYNC only delays the release of the memory.
         bool isValid =

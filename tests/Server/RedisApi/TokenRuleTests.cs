@@ -126,6 +126,14 @@ public sealed class TokenRuleTests : IAsyncLifetime
         Assert.Equal("[y1 z1]", await _admin.AskAsync("KEYS *"));
     }
 
+    [Fact]
+    public async Task A_flush_is_refused_if_the_token_may_write_no_key_of_the_database()
+    {
+        await _shop.AskAsync("SELECT 2");
+
+        Assert.StartsWith("-NOPERM this access token may write only keys", await _shop.AskAsync("FLUSHDB"));
+    }
+
     private static IEnumerable<CommandSpec> AllSpecs() =>
         SessionCommands.Table.All.SelectMany(static spec => spec.Subcommands?.All ?? [spec]);
 
