@@ -84,6 +84,8 @@ public class DiststoreClient : IDisposable
 
     internal Listings Listings => _listings;
 
+    internal EntryReads Reads => _reads;
+
     internal Histories Histories => new(_runner);
 
     /// <summary>

@@ -38,6 +38,31 @@ public sealed partial class RetryTests
         Assert.True(script.Sent.Count > 1);
     }
 
+    [Theory]
+    [InlineData("http://b:2", "http://a:1", "The response timed out.")]
+    [InlineData("http://a:1", "http://a:1", "refused")]
+    public void A_timeout_explains_more_than_a_refused_connection_to_another_address(
+        string refusing,
+        string reported,
+        string text
+    )
+    {
+        var call = new Call("get", HttpMethod.Get, "/", RetryCondition.Always);
+        var state = new RetryState(call, TimeSpan.FromSeconds(8), 0) { AttemptTimeout = TimeSpan.FromSeconds(4) };
+        Failure timeout = Failure.Of(new OperationCanceledException(), mayHaveArrived: true, isTimeout: true);
+        state.BeginAttempt();
+        state.RecordFailure(timeout, new Uri("http://a:1"));
+        state.Remaining = TimeSpan.FromSeconds(1);
+        state.BeginAttempt();
+        state.RecordFailure(new Failure(FailureKind.NotSent, "refused"), new Uri(refusing));
+        state.BeginAttempt();
+        state.RecordFailure(timeout, new Uri("http://a:1"));
+
+        (Failure failure, Uri address) = state.GetFailureToReport();
+
+        Assert.Equal((new Uri(reported), text), (address, failure.Text));
+    }
+
     [Fact]
     public async Task A_write_is_sent_again_with_the_same_key_and_the_same_body()
     {

@@ -93,7 +93,8 @@ internal sealed class PutCommand : ClusterCommand
         return await PrintWriteAsync(parsed, key, await client.PutAsync(key, bytes, options, cancellationToken));
     }
 
-    // GetInfoAsync would not do, because the reply to a HEAD lacks the reason why the cluster is unavailable.
+    // GetInfoAsync would not do, because the reply to a HEAD lacks the reason why the cluster is unavailable. An
+    // error names the operation that the user has asked for.
     private static async Task<string?> ReadTypeAsync(
         DiststoreClient client,
         string key,
@@ -103,7 +104,14 @@ internal sealed class PutCommand : ClusterCommand
         try
         {
             ReadOptions options = ReadOptions.Strong with { NoStore = true };
-            return (await client.GetAsync(key, options, cancellationToken))?.ContentType;
+            DiststoreEntry? entry = await client.Reads.GetAsync(
+                EntryReads.KeyPath,
+                key,
+                options,
+                cancellationToken,
+                operation: "put"
+            );
+            return entry?.ContentType;
         }
         catch (DiststoreException exception) when (exception.Problem == DiststoreProblem.PagedKey)
         {

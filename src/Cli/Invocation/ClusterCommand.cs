@@ -9,6 +9,7 @@ internal abstract class ClusterCommand(string name, string description, SharedOp
     : CliCommand(name, description, shared, examples)
 {
     private static readonly TimeSpan RepeatInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan OutageQueryTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>Prints the result of a write and returns the exit code.</summary>
     protected async Task<int> PrintWriteAsync(ParseResult parsed, string key, WriteResult result)
@@ -75,6 +76,43 @@ internal abstract class ClusterCommand(string name, string description, SharedOp
         "CA2000:Dispose objects before losing scope",
         Justification = "The client lives until the process exits."
     )]
-    protected sealed override Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken) =>
-        RunAsync(Shared.CreateClient(parsed, DefaultTimeoutSeconds(parsed)), parsed, cancellationToken);
+    protected sealed override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
+    {
+        double? ownTimeout = DefaultTimeoutSeconds(parsed);
+        DiststoreClient client = Shared.CreateClient(parsed, ownTimeout);
+        try
+        {
+            return await RunAsync(client, parsed, cancellationToken);
+        }
+        catch (DiststoreException exception)
+            when (ownTimeout is null && exception.Failure is { IsTimeout: true, Kind: FailureKind.Unknown })
+        {
+            if (await FindOutageAsync(client, cancellationToken) is not { } outage)
+            {
+                throw;
+            }
+
+            CommandFailure failure = Failures.Of(exception)!;
+            throw new CommandFailedException(
+                failure.Code,
+                $"{failure.Message}; the cluster reports: {outage}",
+                exception
+            );
+        }
+    }
+
+    // A node holds requests for Limits:FailoverTimeout before it names the cause, and --timeout may be shorter.
+    private static async Task<string?> FindOutageAsync(DiststoreClient client, CancellationToken cancellationToken)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(OutageQueryTimeout);
+        try
+        {
+            return (await client.Cluster.GetAsync(deadline.Token)).WritesRefusedBecause;
+        }
+        catch (Exception exception) when (exception is DiststoreException or OperationCanceledException)
+        {
+            return null; // the caller reports the timeout alone
+        }
+    }
 }

@@ -10,6 +10,10 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddressIn
     // failure to send the request does not replace a stored error response of a server, or a refused TLS handshake.
     private FailureAtAddress? _mostInformativeFailure;
 
+    // The timeout of a request that was sent and had its whole time, until the next attempt at that address fails in
+    // another way. That server may wait for the cluster.
+    private FailureAtAddress? _unanswered;
+
     /// <summary>The number of attempts that have begun.</summary>
     public int Attempts { get; private set; }
 
@@ -24,6 +28,10 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddressIn
 
     /// <summary>True if the call is a write, and one of its attempts may have been applied.</summary>
     public bool MayBeApplied { get; private set; }
+
+    // The last attempt may have had less than its usual time, because the call's time was nearly over. A timeout of
+    // that attempt says little about the server.
+    private bool WasCutShort => _lastAttemptTimeLimit < AttemptTimeout;
 
     /// <summary>Counts an attempt, and returns its time limit.</summary>
     public TimeSpan BeginAttempt()
@@ -47,6 +55,15 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddressIn
         {
             _mostInformativeFailure = _lastFailure;
         }
+
+        if (failure is { IsTimeout: true, Kind: FailureKind.Unknown })
+        {
+            _unanswered = WasCutShort ? _unanswered : _lastFailure;
+        }
+        else if (!failure.IsTimeout && address == _unanswered?.Address)
+        {
+            _unanswered = null;
+        }
     }
 
     /// <summary>Returns the last failure, or an earlier one that explains more.</summary>
@@ -54,15 +71,15 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddressIn
     {
         FailureAtAddress last = _lastFailure ?? throw new InvalidOperationException("No attempt has failed.");
 
-        // The last attempt may have had less than its usual time, because the call's time was nearly over. A timeout of
-        // that attempt says little about the server.
-        bool wasCutShort = last.Failure.IsTimeout && _lastAttemptTimeLimit < AttemptTimeout;
-        if (wasCutShort || HasMoreInformativeFailureThan(last.Failure))
+        FailureAtAddress reported = last;
+        if ((last.Failure.IsTimeout && WasCutShort) || HasMoreInformativeFailureThan(last.Failure))
         {
-            return _mostInformativeFailure ?? last;
+            reported = _mostInformativeFailure ?? last;
         }
 
-        return last;
+        // Otherwise the error would name a node that is off, although the request has waited at one that runs.
+        bool isUnreachable = reported.Failure is { Kind: FailureKind.NotSent, IsTlsRefusal: false };
+        return isUnreachable ? _unanswered ?? reported : reported;
     }
 
     // An error response from one server, or a refused TLS handshake, explains more than a failure to reach another

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Health;
 using Diststore.Server.Formats;
 
 namespace Diststore.HttpApi.Responses;
@@ -8,6 +9,8 @@ internal static class ClusterFindings
     /// <summary>Returns the findings, the worst first.</summary>
     public static FindingBody[] Of(ClusterResponse cluster) =>
         [.. OfWrites(cluster), .. OfFailover(cluster), .. OfMasters(cluster), .. OfProcesses(cluster)];
+
+    private static bool IsAboutOpenTime(string warning) => warning.Contains(RefusalText.TimeIsOpen);
 
     private static IEnumerable<FindingBody> OfWrites(ClusterResponse cluster)
     {
@@ -22,6 +25,11 @@ internal static class ClusterFindings
         {
             yield return new($"writes are refused: {reason}", Critical: true);
         }
+
+        foreach (string warning in cluster.Warnings.Where(IsAboutOpenTime))
+        {
+            yield return new(warning);
+        }
     }
 
     private static IEnumerable<FindingBody> OfFailover(ClusterResponse cluster)
@@ -34,8 +42,9 @@ internal static class ClusterFindings
 
         // During a failover or just after it, "no failover is possible" alone would read as if it had failed.
         bool acceptsWrites = cluster is { Masters: not null, WritesRefusedBecause: null };
+        string assurance = cluster.Warnings.Any(IsAboutOpenTime) ? "" : "writes go on, but ";
         string text = acceptsWrites
-            ? $"writes go on, but no failover is possible: {reason}"
+            ? $"{assurance}no failover is possible: {reason}"
             : $"the cluster cannot survive another failure: {reason}";
         if (!cluster.RegistryReachable)
         {
@@ -100,7 +109,7 @@ internal static class ClusterFindings
             yield return new($"{silent.Name} does not answer");
         }
 
-        foreach (string warning in cluster.Warnings)
+        foreach (string warning in cluster.Warnings.Where(static warning => !IsAboutOpenTime(warning)))
         {
             yield return new(warning);
         }

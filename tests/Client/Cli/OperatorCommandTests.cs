@@ -3,6 +3,7 @@ using System.Text.Json;
 using Diststore.Cli.Operating;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Reads;
 using Diststore.Tests.Common.Http;
 using static Diststore.Client.Tests.Cli.FakeCluster;
 
@@ -199,6 +200,32 @@ public sealed class OperatorCommandTests : IAsyncLifetime
             """{"level":"ok","findings":["a is the primary, b the secondary; all 3 nodes answer"]}""" + "\n",
             (await CliRun.OfAsync(_server, "check", "-o", "json")).Output
         );
+    }
+
+    [Fact]
+    public async Task Check_does_not_say_that_writes_go_on_while_those_with_an_expiry_wait()
+    {
+        const string Doubt = "a: writes with an expiry wait, because too few clocks agree";
+        ClusterStatus status = Of("a", "b", true, ["b"], Live("a", NodeRole.Primary, 1, 1));
+        await WarnsAsync(
+            () => status with { Warnings = [Doubt] },
+            $"{Doubt}; no failover is possible: only a is in sync; b is missing since 2026-01-02T03:04:05.000Z"
+        );
+    }
+
+    [Fact]
+    public async Task A_put_that_times_out_names_itself_and_the_cause()
+    {
+        ClusterStatus status = Healthy().With(static seen => seen with { Primary = PrimaryProblems.SecondaryLost });
+        _server.Store.Status = () => status;
+        _server.Store.Shown = static read => read with { Outcome = ReadOutcome.Unavailable }; // the server waits
+        await CliRun.OfAsync(_server, "check"); // otherwise the first request could outlast the timeouts
+
+        CliRun run = await CliRun.OfAsync(_server, "put", "k", "2", "--timeout", "1");
+
+        Assert.Equal(3, run.Code);
+        Assert.Contains("the operation 'put' failed", run.Error);
+        Assert.Contains(status.Availability.Reason!, run.Error);
     }
 
     [Fact]

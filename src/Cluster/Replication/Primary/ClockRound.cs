@@ -1,4 +1,5 @@
 using System.Globalization;
+using Diststore.Core.Model.Health;
 
 namespace Diststore.Cluster.Replication.Primary;
 
@@ -79,7 +80,7 @@ internal sealed record ClockRound(DateTimeOffset Time, long Timestamp, ClockRead
     {
         IEnumerable<string> clocks = Readings.OrderBy(static one => one.Max).Take(MaxClocksNamed).Select(Describe);
         string advice = Readings.Length < NodeCount ? ", or start the other nodes" : "";
-        return $"writes with an expiry wait, because too few clocks agree: {string.Join(", ", clocks)}; "
+        return $"{RefusalText.TimeIsOpen}, because too few clocks agree: {string.Join(", ", clocks)}; "
             + $"correct the wrong ones{advice}";
 
         string Describe(ClockReading one) =>
