@@ -58,7 +58,7 @@ internal sealed class HistoryCommand : ClusterCommand
 
         if (records is [])
         {
-            Terminal.Report(history.CompleteSince is null ? HistoryOptions.NotCovered : "no change is recorded");
+            Terminal.Report(ExplainNoRecords(history));
             return ExitCode.Negative;
         }
 
@@ -77,7 +77,12 @@ internal sealed class HistoryCommand : ClusterCommand
                     Former = await client.Histories.WithValueAsync(key, former, cancellationToken),
                 }
                 : listed;
-            string absence = hidden.Contains(key) ? "only for tokens that may write the key" : "not kept";
+            string absence = record.Former switch
+            {
+                { } state when state.ExpiresAt <= history.Now => "expired",
+                _ when hidden.Contains(key) => "only for tokens that may write the key",
+                _ => "not kept",
+            };
             string[] fields =
             [
                 Rfc3339.Format(record.Time),
@@ -95,10 +100,43 @@ internal sealed class HistoryCommand : ClusterCommand
             await Terminal.Text.WriteLineAsync(line);
         }
 
+        await Terminal.Text.FlushAsync(cancellationToken);
+        ReportGaps(history);
         return ExitCode.Success;
 
         string Row(params string[] cells) =>
             $"{cells[0], -24}  {cells[1].PadRight(width), -5}  {cells[2], -12}  {cells[3], -6}  {cells[4]}  {cells[5]}";
+    }
+
+    private static string ExplainNoRecords(HistoryResponse history)
+    {
+        if (history.CompleteSince is not { } ofPrefix)
+        {
+            return HistoryOptions.NotCovered;
+        }
+
+        DateTimeOffset since = history.Keys.Select(static key => key.CompleteSince).Append(ofPrefix).Max();
+        return $"no change is recorded since {Rfc3339.Format(since)}";
+    }
+
+    // Without this, a reader would take the newest record for the last change.
+    private void ReportGaps(HistoryResponse history)
+    {
+        KeyHistoryBody? latestGap = history
+            .Keys.Where(static key => key.Records.Any(record => record.Time < key.CompleteSince))
+            .MaxBy(static key => key.CompleteSince);
+        if (latestGap is not null)
+        {
+            Terminal.Report(
+                $"changes before {Rfc3339.Format(latestGap.CompleteSince)} may be missing, "
+                    + "for example those of a large flush, or while History:Prefixes lacked the prefix"
+            );
+        }
+
+        if (history.CompleteSince is null)
+        {
+            Terminal.Report($"changes may be missing, because {HistoryOptions.NotCovered}");
+        }
     }
 
     private static string ToJson(string key, RecordBody record) =>

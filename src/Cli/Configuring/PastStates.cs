@@ -45,7 +45,13 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
         foreach (KeyHistoryBody key in history.Keys)
         {
             RecordBody? next = key.Records.LastOrDefault(record => record.Time > time);
-            if (key.CompleteSince > time || (next?.Former is { Kept: false } former && !HasExpired(former)))
+            bool lacksValue = next?.Former is { Kept: false } former && !HasExpired(former);
+            if (lacksValue && key.ValuesHidden)
+            {
+                throw Forbidden(key.Key);
+            }
+
+            if (lacksValue || key.CompleteSince > time)
             {
                 unknown.Add(key.Key);
             }
@@ -87,7 +93,7 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
             null when history.CompleteSince is null => HistoryOptions.NotCovered,
             null => $"the history does not have {(version is null ? "the last change" : "this version")} of the key",
             { Former: { } former } when HasExpired(former) => "that value has expired",
-            { Former.Kept: false } when own!.ValuesHidden => "former values need the right to write the key",
+            { Former.Kept: false } when own!.ValuesHidden => throw Forbidden(key),
             { Former.Kept: false } => "that value was not kept, because it was too long or room was short",
             _ => null,
         };
@@ -120,6 +126,12 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
 
     private static CommandFailedException Refusal(string reason) =>
         new(ExitCode.Negative, $"nothing was changed: {reason}");
+
+    private static CommandFailedException Forbidden(string key) =>
+        new(
+            ExitCode.Refused,
+            $"nothing was changed: a rollback and former values need the right to write {EscapedText.Of(key)}"
+        );
 
     private bool HasExpired(EntryBody former) => former.ExpiresAt <= history.Now;
 

@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Client.Tests.Cli;
 
@@ -298,6 +299,59 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
         await RunAsync(0, "rollback", Prefix + "a", "--to", "10m");
 
         Assert.Equal(["a text/plain good"], await EntriesAsync());
+    }
+
+    [Theory]
+    [InlineData(Prefix + "a")]
+    [InlineData("--prefix", Prefix, "--to", "10m", "--yes")]
+    public async Task A_rollback_is_refused_if_the_token_may_not_write(params string[] arguments)
+    {
+        await _node.DisposeAsync();
+        string[] tokens = [TestConfiguration.Line("root", "admin", "a"), TestConfiguration.Line("shop", "read", "r")];
+        _node = await DiststoreTestNode.StartWithRedisAsync(
+            options => options.UseTokens(tokens),
+            time: _time,
+            hasHistory: true
+        );
+        Save("admin", "a");
+        Save("reader", "r");
+        await RunAsync(0, "put", Prefix + "a", "1", "--token-file", _folder["admin"]);
+        _time.Advance(TimeSpan.FromHours(1));
+        await RunAsync(0, "put", Prefix + "a", "2", "--token-file", _folder["admin"]);
+
+        CliRun run = await RunAsync(5, ["rollback", .. arguments, "--token-file", _folder["reader"]]);
+
+        Assert.Contains("need the right to write", run.Error);
+    }
+
+    [Fact]
+    public async Task A_history_says_if_changes_are_missing()
+    {
+        await _client.PutAsync(Prefix + "a", "1");
+        Assert.Equal("", (await RunAsync(0, "history", Prefix + "a")).Error);
+        _time.Advance(TimeSpan.FromHours(1));
+
+        // These are too many changes for records.
+        string[] pairs = [.. Enumerable.Range(0, 10_001).Select(static i => $"{Prefix}{i} 1")];
+        using (Wire redis = await Wire.ConnectAsync(_node.RedisPort))
+        {
+            Assert.Equal("+OK", await redis.AskAsync($"MSET {Prefix}a 2 {string.Join(' ', pairs)}"));
+        }
+
+        Assert.Contains("may be missing", (await RunAsync(0, "history", Prefix + "a")).Error);
+        Assert.Contains("may be missing", (await RunAsync(0, "history", "--prefix", Prefix)).Error);
+        Assert.Contains("changes before", (await RunAsync(0, "history", "--prefix", "")).Error);
+        Assert.Contains("no change is recorded since", (await RunAsync(1, "history", Prefix + "1")).Error);
+    }
+
+    [Fact]
+    public async Task A_history_says_that_a_former_value_has_expired()
+    {
+        await RunAsync(0, "put", Prefix + "a", "1", "--ttl", "1m");
+        await _client.PutAsync(Prefix + "a", "2");
+        _time.Advance(TimeSpan.FromHours(1));
+
+        Assert.Contains("(1 bytes, expired)", (await RunAsync(0, "history", Prefix + "a")).Output);
     }
 
     private void Save(string name, string text)

@@ -41,7 +41,8 @@ public sealed record ReadHistory(
     /// <inheritdoc/>
     public override byte[] Evaluate(KeySpace keys)
     {
-        long? covered = new HistoryCoverage(keys.ValueOf(SystemKeys.HistoryCoverage)).SinceOf(Prefix);
+        var coverage = new HistoryCoverage(keys.ValueOf(SystemKeys.HistoryCoverage));
+        long? covered = coverage.SinceOf(Prefix);
         long since = Math.Max(covered ?? 0, keys.Now.ToUnixTimeMilliseconds() - HistoryIndex.Retention);
         (IEnumerable<string> names, string? next) = FindKeys(keys);
         List<KeyHistory> histories = [];
@@ -54,7 +55,9 @@ public sealed record ReadHistory(
                 break;
             }
 
-            histories.Add(Read(HistoryIndex.Load(keys, key), since, keys));
+            // The query's prefix may be wider than the covered one, and then knows nothing of its gaps.
+            long keySince = Math.Max(since, coverage.SinceOf(key) ?? 0);
+            histories.Add(Read(HistoryIndex.Load(keys, key), keySince, keys));
             bytes += histories[^1].Records.Sum(SizeOf) + Entry.SizeOfKey(key);
         }
 
