@@ -75,6 +75,11 @@ internal sealed class DeleteCommand : ClusterCommand
             throw new UsageException("--db needs a KEY, or a prefix within the database; FLUSHDB deletes all its keys");
         }
 
+        if (prefix is "")
+        {
+            throw new UsageException("--prefix must not be empty; --all deletes all keys");
+        }
+
         if (!parsed.GetValue(_yes))
         {
             KeyCount count = await selection.CountAsync(client, cancellationToken);

@@ -32,6 +32,10 @@ internal sealed class TokenCommand : ConfigurationCommand
     };
     private readonly Option<string[]> _read = RuleOption("--read", "read");
     private readonly Option<string[]> _write = RuleOption("--write", "read and write");
+    private readonly Option<bool> _literal = new("--literal")
+    {
+        Description = "With create: allow a prefix with * or a comma, for keys that have these characters.",
+    };
     private readonly Option<string?> _config = Daemon.CreateConfigOption();
 
     public TokenCommand(SharedOptions shared)
@@ -49,7 +53,7 @@ internal sealed class TokenCommand : ConfigurationCommand
     {
         _action.AcceptOnlyFromAmong("create", "list", "revoke", "recover");
         _role.AcceptOnlyFromAmong("metrics", "read", "write", "admin");
-        AddParameters(_action, _name, _role, _prefix, _read, _write, _config);
+        AddParameters(_action, _name, _role, _prefix, _read, _write, _literal, _config);
     }
 
     /// <inheritdoc/>
@@ -59,6 +63,15 @@ internal sealed class TokenCommand : ConfigurationCommand
         string? config = parsed.GetValue(_config);
         string? role = parsed.GetValue(_role);
         RuleBody[] rules = [.. RulesOf(_write, "write"), .. RulesOf(_read, "read")];
+        IEnumerable<string> prefixes = rules.Select(static rule => rule.Prefix).Append(prefix).OfType<string>();
+        if (!parsed.GetValue(_literal) && prefixes.FirstOrDefault(IsPatternOrList) is { } mistyped)
+        {
+            throw new UsageException(
+                $"'{EscapedText.Of(mistyped)}' would be one prefix, not a pattern or a list. Leave out the *, and give "
+                    + "each prefix its own --read or --write. If the keys have these characters, add --literal"
+            );
+        }
+
         return (parsed.GetValue(_action), parsed.GetValue(_name), role, prefix, rules, config) switch
         {
             ("create", { } name, not null, _, [], null) => await CreateAsync(name, role, prefix, moreRules: null),
@@ -67,6 +80,12 @@ internal sealed class TokenCommand : ConfigurationCommand
                 first.Role,
                 first.Prefix,
                 more
+            ),
+            ("create", not null, not null, _, [_, ..], _) => throw new UsageException(
+                "--role cannot be combined with --read or --write; give each prefix with one of these two"
+            ),
+            ("create", not null, null, not null, _, _) => throw new UsageException(
+                "--prefix needs --role; or give each prefix with --read or --write"
             ),
             ("list", null, null, null, [], null) => await ListAsync(parsed, cancellationToken),
             ("revoke", { } name, null, null, [], null) => await RevokeAsync(parsed, name, cancellationToken),
@@ -87,6 +106,8 @@ internal sealed class TokenCommand : ConfigurationCommand
                 cancellationToken
             );
     }
+
+    private static bool IsPatternOrList(string prefix) => prefix.AsSpan().ContainsAny('*', ',');
 
     private static Option<string[]> RuleOption(string name, string verbs) =>
         new(name)

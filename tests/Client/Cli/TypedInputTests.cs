@@ -31,6 +31,20 @@ public sealed class TypedInputTests : IAsyncLifetime
     }
 
     [Theory]
+    [InlineData("token create x --read a/*", "--literal")]
+    [InlineData("token create x --read a/ --write b/,c/", "--literal")]
+    [InlineData("token create x --role read --prefix a/*/b", "--literal")]
+    [InlineData("token create x --role read --write a/", "--role cannot be combined with --read or --write")]
+    [InlineData("token create x --prefix b/ --write a/", "--prefix needs --role")]
+    [InlineData("delete --yes --prefix ", "--prefix must not be empty")]
+    public async Task A_likely_mistake_is_refused_with_its_cause(string line, string cause)
+    {
+        CliRun run = await CliRun.OfAsync(_server, line.Split(' '));
+        Assert.Equal(ExitCode.Usage, run.Code);
+        Assert.Contains(cause, run.Error);
+    }
+
+    [Theory]
     [InlineData("put", "flag", "--if-absent=false")]
     [InlineData("put", "flag", "--if-absent:false")]
     [InlineData("delete", "--prefix", "a", "--yes=false")]
