@@ -1,5 +1,6 @@
 using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
@@ -21,7 +22,13 @@ internal sealed class WitnessScenarios
     private readonly Random _random;
     private readonly List<string> _acknowledged = [];
 
-    public WitnessScenarios(int seed, int nodes = 3, bool allowsOneDisk = false, bool hasSpareMaster = false)
+    public WitnessScenarios(
+        int seed,
+        int nodes = 3,
+        bool allowsOneDisk = false,
+        bool hasSpareMaster = false,
+        bool hasHistory = false
+    )
     {
         _random = new Random(seed);
         _cluster = new SimCluster(
@@ -35,6 +42,7 @@ internal sealed class WitnessScenarios
                 ],
                 AreClocksRight = true,
                 AllowsOneDisk = allowsOneDisk,
+                HasHistory = hasHistory,
             }
         );
         Write(keys: 3);
@@ -56,6 +64,7 @@ internal sealed class WitnessScenarios
             ["WitnessLosesDisk"] = static run => run.LoseLog(static witness => witness.LoseDisk()),
             ["WitnessIsFull"] = static run => run.FillDiskOfWitness(),
             ["WitnessIsFullOnOneDisk"] = static run => run.FillDiskOfWitnessAndGoOn(),
+            ["WitnessIsSmall"] = static run => run.KeepHistoriesWithSmallWitness(),
             ["WitnessRestarts"] = static run => run.RestartWitness(),
             ["WitnessIsReplaced"] = static run => run.LoseWitnessAndRestartPrimary(),
             ["FormerReturnsEmpty"] = static run => run.ReturnEmpty(),
@@ -80,6 +89,7 @@ internal sealed class WitnessScenarios
                     "WitnessIsFullOnOneDisk" => new WitnessScenarios(seed, allowsOneDisk: true),
                     "WitnessRestarts" or "WitnessIsFull" => new WitnessScenarios(seed, nodes: 3 + (seed % 3)),
                     "WitnessIsReplaced" => new WitnessScenarios(seed, nodes: 4 + (seed % 2), hasSpareMaster: true),
+                    "WitnessIsSmall" => new WitnessScenarios(seed, hasHistory: true),
                     _ => new WitnessScenarios(seed),
                 }
             );
@@ -309,6 +319,21 @@ internal sealed class WitnessScenarios
         LoseDisk(Primary);
         _cluster.StartIfDown(away);
         CheckAcknowledged();
+    }
+
+    private void KeepHistoriesWithSmallWitness()
+    {
+        string[] earlier = [.. _acknowledged];
+        Third.Drive.RoomBytes = SimDisk.ReserveBytes + 1;
+        TakeSecondaryAway();
+        foreach (string key in earlier)
+        {
+            string record = HistoryIndex.Decode(key, bytes: null).RecordKeyOf(0);
+            Require(
+                Primary.Disk.TryRead(record, out var entry) && entry?.Value is not null,
+                $"{key} has lost its history"
+            );
+        }
     }
 
     private void RequireWritesWait(string awaited, bool serves = true)

@@ -36,22 +36,28 @@ internal sealed class HistoryShare(NodeContext context, ReplicaProgress otherMas
         }
     }
 
-    // The other disk's reserve is about the same, because it has the same data.
+    // The other master's reserve is about the same, because it has the same data. The witness stores no histories, and
+    // their deletion would only make its log longer.
     private long OfDisks
     {
         get
         {
             long free = Math.Min(
                 context.Store.RecentFreeBytes ?? long.MaxValue,
-                otherMaster.FreeBytes ?? long.MaxValue
+                otherMaster.ReplicaFreeBytes ?? long.MaxValue
             );
-            long spare = context.IsDiskLow || otherMaster.IsDiskLow ? 0 : free - context.Store.RecentNeeds.ReserveBytes;
+            bool isLow = context.IsDiskLow || otherMaster.IsReplicaDiskLow;
+            long spare = isLow ? 0 : free - context.Store.RecentNeeds.ReserveBytes;
             return spare / CommandLimits.DiskBytesPerWrittenByte;
         }
     }
 
     /// <summary>Returns the bytes that the history may add to a batch of that size.</summary>
-    public long RoomIn(long batchBytes) => Math.Min(Math.Min(MaxBatchBytes, OfQuota), OfDisks - batchBytes);
+    public long RoomIn(long batchBytes)
+    {
+        long ofLogs = (otherMaster.FreeBytes ?? long.MaxValue) / CommandLimits.DiskBytesPerWrittenByte;
+        return Math.Min(Math.Min(MaxBatchBytes, OfQuota), Math.Min(OfDisks, ofLogs) - batchBytes);
+    }
 
     /// <summary>Returns the write that deletes the oldest records; null if the histories fit into their share.</summary>
     public async ValueTask<CommandRequest?> NextStepAsync()

@@ -83,6 +83,12 @@ internal sealed class ReplicaProgress(
     /// <summary>The least free space that the synchronous replica and the witness have reported, if any.</summary>
     public long? FreeBytes => _required.Min(static link => link.FreeBytes);
 
+    /// <summary>Like <see cref="IsDiskLow"/>, without the witness.</summary>
+    public bool IsReplicaDiskLow => ReplicaLink?.IsDiskLow == true;
+
+    /// <summary>Like <see cref="FreeBytes"/>, without the witness.</summary>
+    public long? ReplicaFreeBytes => ReplicaLink?.FreeBytes;
+
     /// <summary>True if the synchronous replica may not have applied the last committed batch yet.</summary>
     public bool IsApplying => ReplicaLink?.CommitKnownToPeer < context.State.Applied.Sequence;
 
