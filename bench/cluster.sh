@@ -6,6 +6,7 @@
 # BENCH_TURNS sets how often (2).
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 work=$(mktemp -d "${TMPDIR:-/tmp}/diststore-bench.XXXXXX")
+scratch=$work # stays the same while $work is the folder of one of several clusters
 pids=()
 # How long a new node needs load, on two cores, until .NET has compiled its code.
 # shellcheck disable=SC2034 # used by other scripts
@@ -41,11 +42,11 @@ stop_all() {
     wait "${pids[@]}" 2>/dev/null || true
   fi
   if ((status)); then
-    for log in "$work"/*.log; do
-      [[ -e $log ]] && { echo "--- ${log##*/}"; tail -n 8 "$log"; } >&2
+    for log in "$scratch"/{,cluster-*/}*.log; do
+      [[ -e $log ]] && { echo "--- ${log#"$scratch"/}"; tail -n 8 "$log"; } >&2
     done
   fi
-  rm -rf "$work"
+  rm -rf "$scratch"
   exit "$status"
 }
 trap stop_all EXIT
@@ -228,6 +229,28 @@ start_etcd() {
   local number
   for number in 1 2 3; do start_member "$number"; done
   for number in 1 2 3; do ready "etcd-$number" "${members[number - 1]}/health"; done
+}
+
+start_valkey() { # NAME ADDRESS OPTION...
+  rm -rf "${work:?}/$1" "$work/$1.log"
+  mkdir "$work/$1"
+  start "$1" "$peers/valkey-server" --bind "$2" --port "$free_port" --dir "$work/$1" --protected-mode no "${@:3}"
+}
+
+# start_valkeys: starts a primary and its replica, which both sync each write.
+start_valkeys() {
+  local synced=(--save '' --appendonly yes --appendfsync always)
+  need_peers
+  start_valkey valkey 127.1.5.1 "${synced[@]}" --repl-diskless-sync-delay 0
+  start_valkey replica 127.1.5.2 "${synced[@]}" --replicaof 127.1.5.1 "$free_port"
+  until_logged replica 'Finished with success'
+}
+
+start_kvrocks() {
+  need_peers
+  rm -rf "$work/kvrocks"
+  start kvrocks "$peers/kvrocks" --bind 127.1.5.3 --port "$free_port" --dir "$work/kvrocks" --rocksdb.write_options.sync yes
+  until (: <>"/dev/tcp/127.1.5.3/$free_port") 2>/dev/null; do alive kvrocks && sleep 0.1; done
 }
 
 # configure_haproxy NAME ADDRESS PASSWORD SERVER...: writes $work/NAME.conf. The password can be empty. HAProxy sends all

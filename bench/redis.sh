@@ -12,36 +12,23 @@
 #   latency  a lone writer, and random arrivals, on both disks; for BENCH_COMPARE
 #   gateway  GET, SET and jobs of BullMQ through a gateway, on both disks, against Valkey behind HAProxy and a cache node
 #   costs    thread switches and processor time for each write, on each node
-#   steady   SET at full speed for some minutes
 #   jobs     jobs of BullMQ, against Valkey
 #   backlog  BRPOP from a list of KEYS jobs, against the same from 10,000
 #   wakeups  from LPUSH to a waiting BRPOP at another node, against a lone SET
 #   blocked  the processor time that 1,000 blocked workers add to an idle cluster
 #
-#   bench/redis.sh [ROUNDS [SECONDS [KEYS [MINUTES]]]]        default: 5 rounds of 3 s, a million keys, 10 minutes
+#   bench/redis.sh [ROUNDS [SECONDS [KEYS]]]        default: 5 rounds of 3 s, a million keys
 # shellcheck disable=SC2016 # the backticks in the cases are Markdown
 set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
-rounds=${1:-5} seconds=${2:-3} keys=${3:-1000000} minutes=${4:-10}
+rounds=${1:-5} seconds=${2:-3} keys=${3:-1000000}
 need curl dotnet
 disk=$(on_disk)
 publish src/Silo
 build bench/Load
 
 # --- Servers.
-start_valkey() { # NAME ADDRESS OPTION...
-  rm -rf "${work:?}/$1" "$work/$1.log"
-  mkdir "$work/$1"
-  start "$1" "$peers/valkey-server" --bind "$2" --port "$free_port" --dir "$work/$1" --protected-mode no "${@:3}"
-}
-start_valkeys() {
-  local synced=(--save '' --appendonly yes --appendfsync always)
-  need_peers
-  start_valkey valkey 127.1.5.1 "${synced[@]}" --repl-diskless-sync-delay 0
-  start_valkey replica 127.1.5.2 "${synced[@]}" --replicaof 127.1.5.1 "$free_port"
-  until_logged replica 'Finished with success'
-}
 stop_valkeys() {
   stop valkey
   stop replica
@@ -67,7 +54,7 @@ replace_nodes() { # OPTION...
   rm -r "$work/data"
   start_nodes "$@"
 }
-selected() { [[ " ${BENCH_CASES:-peers slow latency gateway costs steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
+selected() { [[ " ${BENCH_CASES:-peers slow latency gateway costs jobs backlog wakeups blocked} " == *" $1 "* ]]; }
 if selected gateway; then
   need haproxy
   publish src/Gateway
@@ -123,9 +110,7 @@ slow_cases=(
 start_peers() {
   start_valkeys
   start_default_valkey
-  rm -rf "$work/kvrocks"
-  start kvrocks "$peers/kvrocks" --bind 127.1.5.3 --port "$free_port" --dir "$work/kvrocks" --rocksdb.write_options.sync yes
-  until (: <>"/dev/tcp/${address[kvrocks]/://}") 2>/dev/null; do alive kvrocks && sleep 0.1; done
+  start_kvrocks
 }
 
 # record SERVER WRITERS COMMAND CONNECTIONS PIPELINE [KEYS [OPTION...]]: adds a round's commands per second to SERVER.rates,
@@ -332,17 +317,6 @@ measure_costs() {
   costs_of '`SET`, pipelines of 16' primary set 50 16
 }
 
-# --- A steady load shows whether compactions and purges keep up.
-run_steadily() {
-  for ((minute = 1; minute <= minutes; minute++)); do
-    seconds=60 rate primary set 50 16 >>"$work/steady"
-  done
-  ratio=$(awk 'NR == 1 { first = $1 } END { printf "%.2f\n", $1 / first }' "$work/steady")
-  echo
-  echo "\`SET\` in pipelines of 16, minute by minute: $(paste -s -d ' ' "$work/steady")."
-  echo "The last minute has $ratio of the first. Target: 0.7, $(met "$ratio" '>=' 0.7)."
-}
-
 # --- Job queues. Their clients send no WAITAOF, so here Valkey does not wait for its replica.
 workers() { node "$work/workers.js" "$@"; }
 
@@ -458,7 +432,6 @@ fi
 if selected costs; then measure_costs; fi
 if selected jobs; then compare_jobs; fi
 if selected backlog; then compare_backlogs; fi
-if selected steady && ((minutes > 1)); then run_steadily; fi
 if selected wakeups; then compare_wakeups; fi
 if selected gateway; then compare_gateway; fi
 if selected blocked; then measure_blocked; fi

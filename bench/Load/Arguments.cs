@@ -27,13 +27,14 @@ internal sealed class Arguments
         _values[name].LastOrDefault() ?? throw new ArgumentException($"--{name} is missing");
 
     /// <summary>Returns the number of a name, or the default.</summary>
-    public int Number(string name, int defaultValue)
-    {
-        if (_values[name].LastOrDefault() is not { } text)
-        {
-            return defaultValue;
-        }
+    public int Number(string name, int defaultValue) => Numbers(name, [defaultValue])[^1];
 
+    /// <summary>Returns all numbers of a name, or the defaults.</summary>
+    public int[] Numbers(string name, int[] defaults) =>
+        _values.Contains(name) ? [.. _values[name].Select(text => Parse(name, text))] : defaults;
+
+    private static int Parse(string name, string text)
+    {
         if (!int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int number))
         {
             throw new ArgumentException($"--{name} takes a number, not {text}");

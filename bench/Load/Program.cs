@@ -5,9 +5,11 @@ using Diststore.Load;
 using Diststore.Load.Wide;
 
 const string Usage = """
-    Diststore.Load wide --cases REGEX --redis NAME=ADDRESS:PORT --redis-peer ... --http ... --etcd ... [--rounds N] [--milliseconds N]
-            [--warm-up SECONDS] [--seed N] [--bytes N] [--elements N]
-        times the cases of wide.sh, and prints their table; each option for servers can be repeated
+    Diststore.Load wide --cases REGEX --server SYSTEM,PLACE,PROTOCOL,ADDRESS:PORT --process SYSTEM,NAME,ID [--rounds N] [--milliseconds N]
+            [--warm-up SECONDS] [--seed N] [--against SYSTEM] [--at PLACE] [--bytes N] [--elements N] [--keys N]
+        times the cases of wide.sh, and prints their tables; --server, --process and the options after --seed can be repeated
+    Diststore.Load steady --server ... --process ... [--minutes N] [--pipeline N] [--warm-up SECONDS] [--seed N] [--bytes N]
+        writes ever new keys at the primary; prints the rate and the longest write of each minute
     Diststore.Load real-input --gateway URL --nodes URL,URL,... --root DIR [--root DIR] [--limit FILES] [--max-bytes N] [--parallel N]
         stores every regular file through the gateway, with its path as the key; lists and reads all from every node, and compares
     Diststore.Load posts --api v1|etcd --urls URL,URL,... --seconds N [--warm-up N] [--connections N] [--bytes N]
@@ -60,6 +62,7 @@ try
     return args[0] switch
     {
         "wide" => WideBenchmark.Run(arguments),
+        "steady" => SteadyWrites.Run(arguments),
         "real-input" => await RealInput.RunAsync(arguments),
         "posts" => await Posts.RunAsync(arguments),
         "outages" => await Outages.RunAsync(arguments),

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Diststore.Client;
 
 namespace Diststore.Load.Wide;
@@ -8,22 +7,24 @@ internal sealed class ClientCases(Inputs inputs)
 {
     private const int Keys = 100;
 
-    private readonly (string Name, string Address)[] _ours = inputs.Servers("http");
+    private readonly Server[] _builds = inputs.Servers("http", usualPlace: "gateway");
 
     public IEnumerable<Case> All()
     {
-        foreach (int bytes in inputs.ValueSizes)
+        foreach (int bytes in inputs.SomeValueSizes)
         {
-            string value = inputs.Text(bytes);
+            string value = inputs.Random.GetHexString(bytes);
             string prefix = $"client/{bytes}/";
             Lazy<bool> data = Case.Once(() => FillAsync(prefix, value).GetAwaiter().GetResult());
-            yield return Of($"get of {bytes:N0} bytes", data, (client, i) => client.GetAsync(prefix + (i % Keys)));
-            yield return Of($"put of {bytes:N0} bytes", data, (client, i) =>
+            yield return Of(Kind.Reads, $"get of {bytes:N0} bytes", data, (client, i) =>
+                client.GetAsync(prefix + (i % Keys))
+            );
+            yield return Of(Kind.Writes, $"put of {bytes:N0} bytes", data, (client, i) =>
                 client.PutAsync(prefix + (i % Keys), value)
             );
             if (bytes == inputs.ValueSizes[0])
             {
-                yield return Of("listing of 100", data, (client, _) =>
+                yield return Of(Kind.Listings, "listing of 100", data, (client, _) =>
                     client.ListEntriesAsync(prefix).CountAsync().AsTask()
                 );
             }
@@ -31,22 +32,22 @@ internal sealed class ClientCases(Inputs inputs)
 
         foreach (int watchers in (int[])[1, 10, 100])
         {
-            yield return Measured($"a change that {watchers} watch", data: null, (client, duration) =>
-                WatchAsync(client, watchers, duration)
+            yield return Measured(Kind.Others, $"a change that {watchers} watch", data: null, (client, turn) =>
+                WatchAsync(client, watchers, turn)
             );
         }
     }
 
-    private static async Task<double> RepeatAsync(Func<int, Task> call, int callers, TimeSpan duration)
+    private static async Task RepeatAsync(Func<int, Task> call, int callers, Turn turn)
     {
         int calls = 0;
-        var clock = Stopwatch.StartNew();
+        turn.Start();
         await Task.WhenAll(Enumerable.Range(0, callers).Select(_ => CallAsync()));
-        return calls / clock.Elapsed.TotalSeconds;
+        turn.Stop(calls);
 
         async Task CallAsync()
         {
-            while (clock.Elapsed < duration)
+            while (turn.Elapsed < turn.Duration)
             {
                 await call(Interlocked.Increment(ref calls));
             }
@@ -54,18 +55,17 @@ internal sealed class ClientCases(Inputs inputs)
     }
 
     // Makes each change when all watchers have seen the one before.
-    private static async Task<double> WatchAsync(DiststoreClient client, int watchers, TimeSpan duration)
+    private static async Task WatchAsync(DiststoreClient client, int watchers, Turn turn)
     {
-        using var end = new CancellationTokenSource(duration + TimeSpan.FromSeconds(30));
+        using var end = new CancellationTokenSource(turn.Duration + TimeSpan.FromSeconds(30));
         var options = new WatchOptions { Prefix = $"watched/{Guid.NewGuid()}/" };
         IAsyncEnumerator<Change>[] streams =
         [
             .. Enumerable.Range(0, watchers).Select(_ => client.FollowAsync(options).GetAsyncEnumerator(end.Token)),
         ];
         await Task.WhenAll(streams.Select(static stream => ReadUntilAsync(stream, ChangeKind.Ready)));
-        double rate = await RepeatAsync(ChangeAsync, callers: 1, duration);
+        await RepeatAsync(ChangeAsync, callers: 1, turn);
         await Task.WhenAll(streams.Select(static stream => stream.DisposeAsync().AsTask()));
-        return rate;
 
         async Task ChangeAsync(int number)
         {
@@ -85,23 +85,28 @@ internal sealed class ClientCases(Inputs inputs)
         } while (stream.Current.Kind != kind);
     }
 
-    private async Task FillAsync(string prefix, string value)
+    private Task FillAsync(string prefix, string value) =>
+        Task.WhenAll(
+            _builds
+                .DistinctBy(static server => server.System)
+                .Select(async server =>
+                {
+                    using var client = new DiststoreClient($"http://{server.Address}");
+                    await Task.WhenAll(Enumerable.Range(0, Keys).Select(i => client.PutAsync(prefix + i, value)));
+                })
+        );
+
+    private Case Of(Kind kind, string name, Lazy<bool> data, Func<DiststoreClient, int, Task> call) =>
+        Measured(kind, name, data, (client, turn) => RepeatAsync(i => call(client, i), Inputs.Connections, turn));
+
+    private Case Measured(Kind kind, string name, Lazy<bool>? data, Func<DiststoreClient, Turn, Task> load)
     {
-        using var client = new DiststoreClient($"http://{_ours[0].Address}");
-        await Task.WhenAll(Enumerable.Range(0, Keys).Select(i => client.PutAsync(prefix + i, value)));
-    }
+        return new Case($".NET: {name}", kind, Array.ConvertAll(_builds, At), data);
 
-    private Case Of(string name, Lazy<bool> data, Func<DiststoreClient, int, Task> call) =>
-        Measured(name, data, (client, duration) => RepeatAsync(i => call(client, i), Inputs.Connections, duration));
-
-    private Case Measured(string name, Lazy<bool>? data, Func<DiststoreClient, TimeSpan, Task<double>> measure)
-    {
-        return new Case($".NET: {name}", Array.ConvertAll(_ours, At), Peers: [], data);
-
-        Contender At((string Name, string Address) server) => new(server.Name, duration =>
+        Contender At(Server server) => new(server, turn =>
             {
                 using var client = new DiststoreClient($"http://{server.Address}");
-                return measure(client, duration).GetAwaiter().GetResult();
+                load(client, turn).GetAwaiter().GetResult();
             });
     }
 }

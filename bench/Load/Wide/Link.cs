@@ -6,7 +6,7 @@ namespace Diststore.Load.Wide;
 /// <summary>A connection with one request under way. A subclass finds the ends of its replies.</summary>
 internal abstract class Link : IDisposable
 {
-    private byte[] _buffer = new byte[256 << 10];
+    private byte[] _buffer = new byte[32 << 10];
     private int _filled;
     private int _missingReplies;
 
@@ -22,13 +22,15 @@ internal abstract class Link : IDisposable
             ReceiveTimeout = 30_000,
         };
 
+    public bool IsWaiting => _missingReplies > 0;
+
     public void Send(Template request, Random random)
     {
         _missingReplies = request.Replies;
         Socket.Send(Frame(request.Next(random)));
     }
 
-    /// <summary>Receives once. Returns true if the request has all its replies.</summary>
+    /// <summary>Receives once. Returns true if this has completed the request's replies.</summary>
     /// <exception cref="InvalidDataException">A reply is an error, or says that a key is missing.</exception>
     public bool Receive()
     {
@@ -37,6 +39,7 @@ internal abstract class Link : IDisposable
             Array.Resize(ref _buffer, 2 * _buffer.Length);
         }
 
+        bool wasWaiting = IsWaiting; // etcd also sends frames of its own
         int count = Socket.Receive(_buffer.AsSpan(_filled));
         if (count == 0)
         {
@@ -51,17 +54,16 @@ internal abstract class Link : IDisposable
 
         rest.CopyTo(_buffer);
         _filled = rest.Length;
-        return _missingReplies == 0;
+        return wasWaiting && !IsWaiting;
     }
 
     /// <summary>Sends a request, and waits for its replies.</summary>
     public void Call(Template request)
     {
         Send(request, Random.Shared);
-        bool isAnswered = false;
-        while (!isAnswered)
+        while (IsWaiting)
         {
-            isAnswered = Receive();
+            Receive();
         }
     }
 

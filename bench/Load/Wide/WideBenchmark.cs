@@ -1,10 +1,9 @@
 using System.Diagnostics;
-using System.Globalization;
 using System.Text.RegularExpressions;
 
 namespace Diststore.Load.Wide;
 
-/// <summary>Times the selected cases in turns with their peers, and prints the worst ratio first.</summary>
+/// <summary>Times the selected cases in turns with their peers.</summary>
 internal static class WideBenchmark
 {
     private static readonly TimeSpan WarmUpTurn = TimeSpan.FromMilliseconds(100);
@@ -19,95 +18,102 @@ internal static class WideBenchmark
             .. new HttpCases(inputs).All(),
             .. new ClientCases(inputs).All(),
         ];
-        Case[] cases = [.. all.Where(one => selection.IsMatch(one.Name))];
+        Case[] cases = [.. all.Where(one => selection.IsMatch(LabelOf(one)))];
         if (cases.Length == 0)
         {
-            return 0;
+            throw new ArgumentException(
+                $"{selection} matches none of these cases:\n{string.Join('\n', all.Select(LabelOf))}"
+            );
         }
 
+        Say("filling");
         Array.ForEach(cases, static one => _ = one.Data?.Value);
-        WarmUp(cases, TimeSpan.FromSeconds(arguments.Number("warm-up", 90)));
-        var duration = TimeSpan.FromMilliseconds(arguments.Number("milliseconds", 2000));
-        int rounds = arguments.Number("rounds", 3);
-        Print([.. cases.SelectMany(one => Measure(one, rounds, duration))]);
+        Say("warming up");
+        WarmUp(cases, TimeSpan.FromSeconds(arguments.Number("warm-up", 0)));
+        var duration = TimeSpan.FromMilliseconds(arguments.Number("milliseconds", 400));
+        int rounds = Math.Max(1, arguments.Number("rounds", 3));
+        Report.Print([.. cases.SelectMany(one => Measure(one, rounds, duration * one.TurnFactor, inputs.Random))]);
         return 0;
     }
 
-    // Gives each load at least one turn, so that a case that fails does so early.
+    private static void Say(string step) => Console.Error.WriteLine($"{DateTime.Now:HH:mm:ss} {step}");
+
+    private static string LabelOf(Case one) => $"{one.Name} ({one.Kind.ToString().ToLowerInvariant()})";
+
+    // Gives each load at least one turn, so that a case that fails does so early. The time is for each build.
     private static void WarmUp(Case[] cases, TimeSpan time)
     {
-        var clock = Stopwatch.StartNew();
-        foreach (Contender peer in cases.SelectMany(static one => one.Peers))
+        IEnumerable<Contender> contenders = cases.SelectMany(static one => one.Contenders);
+        foreach (Contender peer in contenders.Where(static one => !one.Server.IsDiststore))
         {
-            peer.Measure(TimeSpan.Zero);
+            peer.Run(TimeSpan.Zero, settles: false);
         }
 
-        Contender[] ours = [.. cases.SelectMany(static one => one.Ours)];
-        for (int turn = 0; turn < ours.Length || clock.Elapsed < time; turn++)
+        Contender[] young = [.. contenders.Where(static one => one.Server.IsDiststore)];
+        int builds = young.DistinctBy(static one => one.Server.System).Count();
+        var clock = Stopwatch.StartNew();
+        for (int turn = 0; turn < young.Length || clock.Elapsed < builds * time; turn++)
         {
-            ours[turn % ours.Length].Measure(WarmUpTurn);
+            young[turn % young.Length].Run(WarmUpTurn, settles: false);
         }
     }
 
-    private static IEnumerable<Row> Measure(Case measured, int rounds, TimeSpan duration)
+    private static IEnumerable<Row> Measure(Case measured, int rounds, TimeSpan duration, Random random)
     {
-        Contender[] contenders = [.. measured.Ours, .. measured.Peers];
-        Dictionary<Contender, double[]> rates = contenders.ToDictionary(static one => one, _ => new double[rounds]);
+        Say(measured.Name);
+        Contender[] contenders = measured.Contenders;
+        Dictionary<Contender, Turn[]> turns = contenders.ToDictionary(static one => one, _ => new Turn[rounds]);
         for (int round = 0; round < rounds; round++)
         {
-            foreach (Contender contender in contenders)
+            // A fixed order, or a turn that begins with cold caches, would favor one of two equal builds.
+            Contender[] order = [.. contenders];
+            random.Shuffle(order);
+            foreach (Contender contender in order)
             {
-                rates[contender][round] = contender.Measure(duration);
+                if (round == 0)
+                {
+                    contender.Run(WarmUpTurn, settles: true);
+                }
+
+                turns[contender][round] = contender.Run(duration, settles: true);
             }
         }
 
-        IEnumerable<string> progress = contenders.Select(one => $"{one.Name} {Median(rates[one]):F0}");
-        Console.Error.WriteLine($"{measured.Name}: {string.Join(", ", progress)}");
-        return measured.Ours.Select(ours => new Row(
-            measured.Name,
-            ours.Name,
-            Median(rates[ours]),
-            Array.ConvertAll(measured.Peers, peer => (peer.Name, Median(rates[ours].Zip(rates[peer], Divide))))
-        ));
+        Array.ForEach(contenders, one => Console.Error.WriteLine(Describe(one, turns[one])));
+        return contenders
+            .Where(static one => one.IsOurs)
+            .Select(ours => new Row(
+                measured,
+                ours.Server.Place,
+                Median(turns[ours].Select(static turn => turn.Rate)),
+                CostOf(turns[ours]),
+                [.. contenders.Where(one => one.IsPeerOf(ours)).Select(peer => Compare(ours, peer))]
+            ));
 
-        static double Divide(double ours, double theirs) => ours / theirs;
+        Comparison Compare(Contender ours, Contender peer) =>
+            new(
+                peer.Name,
+                Median(turns[ours].Zip(turns[peer], static (our, their) => our.Rate / their.Rate)),
+                CostOf(turns[peer])
+            );
     }
 
-    private static void Print(Row[] rows)
+    // Shows each round, because rates that keep rising mean that the warm-up was too short.
+    private static string Describe(Contender contender, Turn[] turns)
     {
-        Console.WriteLine("| case | at | a second | ratio to the peers |");
-        Console.WriteLine("| --- | --- | --- | --- |");
-        foreach (Row row in rows.OrderBy(static row => row.Ratios is [] ? double.MaxValue : row.Ratios[0].Ratio))
-        {
-            string ratios = string.Join(", ", row.Ratios.Select(static one => $"{Round(one.Ratio)} {one.Peer}"));
-            Console.WriteLine($"| {row.Name} | {row.Place} | {Round(row.Rate)} | {ratios} |");
-        }
-
-        Console.WriteLine();
-        IEnumerable<IGrouping<string, double>> groups = rows.SelectMany(static row =>
-                row.Ratios.Select(one => (Name: $"{row.Place} to {one.Peer}", one.Ratio))
-            )
-            .GroupBy(static one => one.Name, static one => one.Ratio);
-        foreach (IGrouping<string, double> ratios in groups)
-        {
-            double mean = Math.Exp(ratios.Average(Math.Log));
-            Console.WriteLine($"- {ratios.Key}: the geometric mean of {ratios.Count()} is {mean:F2}.");
-        }
+        IEnumerable<string> rates = turns.Select(static turn => $"{turn.Rate:F0}");
+        IEnumerable<string> costs = contender.Server.Processes.Select(
+            (process, i) => $"{process.Name} {Median(turns.Select(turn => turn.Costs[i])):F1}"
+        );
+        return $"  {contender.Name} at the {contender.Server.Place}: {string.Join(' ', rates)} a second; "
+            + $"µs: {string.Join(", ", costs)}, load {Median(turns.Select(static turn => turn.LoadCost)):F1}";
     }
+
+    private static double CostOf(Turn[] turns) => Median(turns.Select(static turn => turn.Costs.Sum()));
 
     private static double Median(IEnumerable<double> numbers)
     {
         double[] sorted = [.. numbers.Order()];
         return (sorted[(sorted.Length - 1) / 2] + sorted[sorted.Length / 2]) / 2;
     }
-
-    // Returns two significant digits, such as 12,000 or 0.50.
-    private static string Round(double number)
-    {
-        double rounded = double.Parse($"{number:E1}", CultureInfo.InvariantCulture);
-        int decimals = Math.Max(0, 1 - (int)Math.Floor(Math.Log10(rounded)));
-        return rounded.ToString($"N{decimals}", CultureInfo.InvariantCulture);
-    }
-
-    private sealed record Row(string Name, string Place, double Rate, (string Peer, double Ratio)[] Ratios);
 }
