@@ -3,7 +3,6 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Files;
 using Diststore.Storage.Recent;
-using Diststore.Storage.Writes;
 
 namespace Diststore.Storage;
 

@@ -1,10 +1,8 @@
 using System.Runtime.CompilerServices;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
-using Diststore.Storage.Reads;
 using Diststore.Storage.Rows;
 using Diststore.Storage.Writes;
 

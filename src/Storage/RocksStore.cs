@@ -14,7 +14,6 @@ using Diststore.Storage.Reads;
 using Diststore.Storage.Recent;
 using Diststore.Storage.Redo;
 using Diststore.Storage.Repair;
-using Diststore.Storage.Rows;
 using Diststore.Storage.Writes;
 using Microsoft.Extensions.Logging;
 

@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Storage;
 using Diststore.Storage.Bindings;

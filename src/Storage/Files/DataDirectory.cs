@@ -1,10 +1,7 @@
-using System.Buffers.Binary;
-using System.Globalization;
 using System.IO.Enumeration;
 using System.Runtime.Versioning;
 using System.Text;
 using Diststore.Storage.Redo;
-using Microsoft.Win32.SafeHandles;
 
 namespace Diststore.Storage.Files;
 

@@ -1,9 +1,6 @@
-using System.Buffers;
 using System.Runtime.CompilerServices;
-using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
-using Diststore.Storage.Bindings;
 using Diststore.Storage.Recent;
 using Diststore.Storage.Rows;
 

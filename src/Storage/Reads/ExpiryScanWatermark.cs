@@ -1,5 +1,4 @@
 using Diststore.Storage.Recent;
-using Diststore.Storage.Rows;
 
 namespace Diststore.Storage.Reads;
 

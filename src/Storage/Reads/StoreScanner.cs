@@ -2,8 +2,6 @@ using System.Collections.Immutable;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Model.Views;
-using Diststore.Storage.Bindings;
 using Diststore.Storage.Recent;
 using Diststore.Storage.Rows;
 using Diststore.Storage.Writes;

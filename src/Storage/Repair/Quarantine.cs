@@ -4,7 +4,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
-using Diststore.Storage.Redo;
 using Diststore.Storage.Rows;
 using Microsoft.Extensions.Logging;
 

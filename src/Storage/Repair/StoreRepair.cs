@@ -4,7 +4,6 @@ using Diststore.Core.Model.Stores;
 using Diststore.Storage.Backups;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
-using Diststore.Storage.Rows;
 
 namespace Diststore.Storage.Repair;
 

@@ -1,6 +1,5 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Stores;
-using Diststore.Storage.Files;
 
 namespace Diststore.Storage.Writes;
 
