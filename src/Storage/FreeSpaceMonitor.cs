@@ -70,7 +70,13 @@ internal sealed partial class FreeSpaceMonitor
     {
         bool followsFullDisk = HasMetFullDisk;
         long? freeBytes = DiskUsage.Read(_path)?.FreeBytes;
-        DiskNeeds needs = freeBytes is null ? default : _rocksDb.Use(ReadNeeds);
+        Reading last = _last;
+        DiskNeeds needs = freeBytes switch
+        {
+            null => default,
+            _ when freeBytes == last.FreeBytes => last.Needs, // as under writes that only overwrite the redo log
+            _ => _rocksDb.Use(ReadNeeds),
+        };
         DiskSpace space = freeBytes is { } known ? _rocksDb.Budget.Rate(known, needs) : DiskSpace.Enough;
         if (followsFullDisk && space != DiskSpace.Full && !CanWriteNewFile())
         {

@@ -3,6 +3,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
+using Diststore.Storage.Recent;
 using Diststore.Storage.Rows;
 using Diststore.Storage.Writes;
 
@@ -183,34 +184,27 @@ internal sealed class RocksDatabase : IDisposable
 
     public Snapshot Snapshot() => _db.Snapshot();
 
-    public void Put(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
-    {
+    public void Put(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row) =>
         batch.Put(_db[family], key, row);
-        if (family == ColumnFamily.Entries)
-        {
-            batch.ChangedRows.Add(_rowCache.Prepare(key, row));
-        }
-    }
 
-    public void Delete(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key)
-    {
-        batch.Delete(_db[family], key);
-        if (family == ColumnFamily.Entries)
-        {
-            batch.ChangedRows.Add(_rowCache.Prepare(key, row: []));
-        }
-    }
+    public void Delete(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key) => batch.Delete(_db[family], key);
 
-    /// <summary>
-    /// Writes a batch to RocksDB's write-ahead log without an fsync, and makes the rows visible. Until this method returns,
-    /// readers must find its entry rows elsewhere, because the cache may still have the old ones.
-    /// </summary>
-    public void Write(WriteBatch batch)
+    /// <summary>Writes a batch to RocksDB's write-ahead log without an fsync, and makes the rows visible.</summary>
+    /// <param name="batch">The batch.</param>
+    /// <param name="table">
+    /// Its entry rows. Readers must look there until this method returns, because the cache may have older ones.
+    /// </param>
+    public void Write(WriteBatch batch, WriteTable? table = null)
     {
         nint error = 0;
         Native.rocksdb_write(_db.Handle, _write.Handle, batch.Handle, ref error);
         Check(error, "writing");
-        _rowCache.Replace(batch.ChangedRows);
+        _rowCache.OnWritten();
+        for (int keyNumber = 0; keyNumber < table?.KeyCount; keyNumber++)
+        {
+            TableRow row = table.LastOf(keyNumber);
+            _rowCache.Replace(row.Key, row.Row);
+        }
     }
 
     /// <summary>Fsyncs RocksDB's write-ahead log. Concurrent writes are allowed.</summary>

@@ -1,6 +1,5 @@
 using System.Reflection;
 using System.Runtime.InteropServices;
-using Diststore.Storage.Rows;
 
 namespace Diststore.Storage.Bindings;
 
@@ -84,9 +83,6 @@ internal sealed class Snapshot(nint db) : IDisposable
 internal sealed unsafe class WriteBatch : IDisposable
 {
     public nint Handle { get; private set; } = Native.rocksdb_writebatch_create();
-
-    /// <summary>The changes of entry rows in this batch.</summary>
-    public List<RowCache.Change> ChangedRows { get; } = [];
 
     public void Put(nint family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {

@@ -117,6 +117,13 @@ internal sealed class WriteTable
         return address >= 0;
     }
 
+    /// <summary>Returns the last record of a key in a frozen table.</summary>
+    public TableRow LastOf(int keyNumber)
+    {
+        TryGet(keyNumber, int.MaxValue, out TableRow row);
+        return row;
+    }
+
     /// <summary>Returns whether a record is the last one of its key below an end.</summary>
     public bool IsLast(int address, int end) => AddressOf(At(address).Header.KeyNumber, end) == address;
 

@@ -16,18 +16,20 @@ internal sealed class RowBatch(RocksDatabase rocksDb) : IDisposable
     private readonly WriteBatch _writeBatch = new();
     private readonly RowWriter _key = new();
     private readonly RowWriter _row = new();
+    private WriteTable? _table;
 
     /// <summary>The total size in bytes of the keys and rows that were added so far.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>Adds the last row of each key of a table. RocksDB inserts sorted rows much faster.</summary>
+    /// <summary>Adds the last row of each key of one table. RocksDB inserts sorted rows much faster.</summary>
     public void PutTable(WriteTable table)
     {
+        _table = table;
         using var changes = new SortedIndex(2 * table.KeyCount);
         using var expiries = new SortedIndex(2 * table.KeyCount);
         foreach (int keyNumber in table.SortedKeys.All())
         {
-            table.TryGet(keyNumber, int.MaxValue, out TableRow row);
+            TableRow row = table.LastOf(keyNumber);
             IndexedRow old = row.Header.Stored;
             IndexedRow next = IndexedRow.Of(row.Metadata);
             PutEntry(row, old, next);
@@ -47,7 +49,7 @@ internal sealed class RowBatch(RocksDatabase rocksDb) : IDisposable
         {
             // For a system key, the row holds the size of the entry's key and value. So a purge of idempotency records
             // can lower the counts without reading the records.
-            table.TryGet(keyNumber, int.MaxValue, out TableRow row);
+            TableRow row = table.LastOf(keyNumber);
             bool hasSize = !isDeleted && RowFormat.IsSystemKey(row.Key);
             ReadOnlySpan<byte> size = hasSize ? _row.Clear().Int((int)row.Metadata!.Value.LiveBytes).Written : [];
             Change(ColumnFamily.Changes, RowFormat.ChangeKey(_key, sequence, row.Key).Written, isDeleted, size);
@@ -84,7 +86,7 @@ internal sealed class RowBatch(RocksDatabase rocksDb) : IDisposable
     public void PutMeta(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row) =>
         Change(ColumnFamily.Meta, name, isDeleted: false, row);
 
-    public void Write() => rocksDb.Write(_writeBatch);
+    public void Write() => rocksDb.Write(_writeBatch, _table);
 
     public void Dispose()
     {

@@ -10,10 +10,11 @@ namespace Diststore.Storage.Rows;
 /// </summary>
 /// <remarks>
 /// The rows are appended to a ring, and the newest row overwrites the oldest ones, as in MICA (Lim et al., NSDI 2014).
+/// A row that fits into the place of its predecessor is written there, so that overwrites evict nothing.
 /// A hash table, the <em>index</em>, has their positions. Both are outside of the managed heap, because the garbage
 /// collector would otherwise move and visit millions of objects.
 /// </remarks>
-internal sealed unsafe class RowCache : IDisposable
+internal sealed unsafe partial class RowCache : IDisposable
 {
     /// <summary>The size of the longest record: the lengths of key and row, the key, and the row.</summary>
     public const int MaxRecordBytes = 2560;
@@ -21,6 +22,8 @@ internal sealed unsafe class RowCache : IDisposable
     private const int LengthsBytes = 2 * sizeof(ushort);
     private const int SlotsPerBucket = 8;
     private const int BytesPerSlot = 96; // of the whole cache
+    private const long HugePageBytes = 2 << 20;
+    private const int AdviseHugePages = 14; // MADV_HUGEPAGE
 
     // A slot has the record's position in its upper bits, and a tag from the key's hash in its lower bits. A position
     // counts all bytes that were ever appended. An empty slot is 0.
@@ -31,6 +34,10 @@ internal sealed unsafe class RowCache : IDisposable
     private readonly long _bucketCount;
     private readonly long _ringBytes;
     private readonly Lock _lock = new();
+
+    // Keys share these counters by their hash. One is odd while a record of its keys is overwritten in place.
+    private readonly int[] _overwrites = new int[1024];
+    private bool _prefersHugePages; // guarded by _lock
     private long* _index;
     private byte* _ring;
     private long _end; // the position behind the newest record; written under _lock
@@ -59,6 +66,7 @@ internal sealed unsafe class RowCache : IDisposable
     {
         row = default;
         ulong hash = HashOf(key);
+        int overwrites = Volatile.Read(ref OverwritesOf(hash));
         long slot = Volatile.Read(ref *FindSlot(hash));
         long position = slot >> TagBits;
         if ((slot & TagMask) != TagOf(hash) || IsOverwritten(position))
@@ -72,7 +80,8 @@ internal sealed unsafe class RowCache : IDisposable
         int rowLength = BinaryPrimitives.ReadUInt16LittleEndian(record[sizeof(ushort)..]);
         record[LengthsBytes..Math.Min(LengthsBytes + keyLength + rowLength, MaxRecordBytes)].CopyTo(buffer);
         Volatile.ReadBarrier();
-        if (IsOverwritten(position) || !key.SequenceEqual(buffer[..keyLength]))
+        bool isIntact = int.IsEvenInteger(overwrites) && overwrites == OverwritesOf(hash) && !IsOverwritten(position);
+        if (!isIntact || !key.SequenceEqual(buffer[..keyLength]))
         {
             return false;
         }
@@ -88,34 +97,26 @@ internal sealed unsafe class RowCache : IDisposable
         {
             if (generation == _generation)
             {
-                Index(new Change(HashOf(key), Append(key, row)));
+                Set(key, row);
             }
         }
     }
 
-    /// <summary>Prepares the change of a key. Readers do not see it yet.</summary>
-    public Change Prepare(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
-    {
-        lock (_lock)
-        {
-            return new Change(HashOf(key), Append(key, row));
-        }
-    }
-
-    /// <summary>Shows the rows that RocksDB has written.</summary>
-    public void Replace(List<Change> written)
+    /// <summary>Refuses the offers of earlier reads. Call it after a write to RocksDB, before <see cref="Replace"/>.</summary>
+    public void OnWritten()
     {
         lock (_lock)
         {
             Volatile.Write(ref _generation, _generation + 1);
         }
+    }
 
-        foreach (Change change in written)
+    /// <summary>Stores a row that RocksDB has written.</summary>
+    public void Replace(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    {
+        lock (_lock)
         {
-            lock (_lock)
-            {
-                Index(change);
-            }
+            Set(key, row);
         }
     }
 
@@ -131,6 +132,8 @@ internal sealed unsafe class RowCache : IDisposable
     private static long TagOf(ulong hash) => (long)(hash >> (64 - TagBits));
 
     private ulong HashOf(ReadOnlySpan<byte> key) => XxHash3.HashToUInt64(key, _seed);
+
+    private ref int OverwritesOf(ulong hash) => ref _overwrites[hash % (ulong)_overwrites.Length];
 
     private bool IsOverwritten(long position) => Volatile.Read(ref _end) - position > _ringBytes;
 
@@ -157,40 +160,68 @@ internal sealed unsafe class RowCache : IDisposable
         return oldest;
     }
 
-    // Returns the position of the new record; null if the row is too long.
-    private long? Append(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    private static void Write(Span<byte> record, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
-        int bytes = LengthsBytes + key.Length + row.Length;
-        if (bytes > MaxRecordBytes)
-        {
-            return null;
-        }
-
-        // Readers must see the new end before an old record changes.
-        long position = _end;
-        Interlocked.Exchange(ref _end, position + bytes);
-        Span<byte> record = RecordAt(position);
         BinaryPrimitives.WriteUInt16LittleEndian(record, (ushort)key.Length);
         BinaryPrimitives.WriteUInt16LittleEndian(record[sizeof(ushort)..], (ushort)row.Length);
         key.CopyTo(record[LengthsBytes..]);
         row.CopyTo(record[(LengthsBytes + key.Length)..]);
-        return position;
     }
 
-    private void Index(Change change)
+    private static bool CanReplace(ReadOnlySpan<byte> record, ReadOnlySpan<byte> key, int rowLength) =>
+        BinaryPrimitives.ReadUInt16LittleEndian(record) == key.Length
+        && BinaryPrimitives.ReadUInt16LittleEndian(record[sizeof(ushort)..]) >= rowLength
+        && record[LengthsBytes..].StartsWith(key);
+
+    [LibraryImport("libc", EntryPoint = "madvise")]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
+    private static partial int Advise(long address, long bytes, int advice);
+
+    // With small pages, each look-up in a large cache also misses the processor's cache of addresses. A small cache keeps
+    // them, because a huge page takes its memory at once.
+    private void PreferHugePagesOnceLarge()
     {
-        long* slot = FindSlot(change.Hash);
-        if (change.Position is { } position)
+        if (_prefersHugePages || _end - _ringBytes < 2 * HugePageBytes || !OperatingSystem.IsLinux())
         {
-            Volatile.Write(ref *slot, (position << TagBits) | TagOf(change.Hash));
+            return;
         }
-        else if ((*slot & TagMask) == TagOf(change.Hash))
+
+        _prefersHugePages = true;
+        Prefer((long)_ring, _ringBytes);
+        Prefer((long)_index, _bucketCount * SlotsPerBucket * sizeof(long));
+
+        // This is only advice, which a kernel may refuse.
+        static void Prefer(long address, long bytes)
+        {
+            long skipped = -address & (HugePageBytes - 1);
+            _ = Advise(address + skipped, Math.Max(0, bytes - skipped) & -HugePageBytes, AdviseHugePages);
+        }
+    }
+
+    private void Set(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    {
+        ulong hash = HashOf(key);
+        long* slot = FindSlot(hash);
+        long position = *slot >> TagBits;
+        bool hasTag = (*slot & TagMask) == TagOf(hash);
+        int bytes = LengthsBytes + key.Length + row.Length;
+        if (hasTag && !IsOverwritten(position) && CanReplace(RecordAt(position), key, row.Length))
+        {
+            Interlocked.Increment(ref OverwritesOf(hash));
+            Write(RecordAt(position), key, row);
+            Volatile.Write(ref OverwritesOf(hash), OverwritesOf(hash) + 1);
+        }
+        else if (bytes <= MaxRecordBytes && !RowFormat.IsIdempotencyRecord(key)) // those are rarely read twice
+        {
+            // Readers must see the new end before an old record changes.
+            position = Interlocked.Exchange(ref _end, _end + bytes);
+            PreferHugePagesOnceLarge();
+            Write(RecordAt(position), key, row);
+            Volatile.Write(ref *slot, (position << TagBits) | TagOf(hash));
+        }
+        else if (hasTag)
         {
             Volatile.Write(ref *slot, 0);
         }
     }
-
-    /// <summary>The hash of a changed key, and the position of its new record; null if it has none.</summary>
-    [StructLayout(LayoutKind.Auto)]
-    public readonly record struct Change(ulong Hash, long? Position);
 }

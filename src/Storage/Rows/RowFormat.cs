@@ -105,6 +105,9 @@ internal static class RowFormat
     /// <summary>Returns true for a system key, which begins with a zero byte.</summary>
     public static bool IsSystemKey(ReadOnlySpan<byte> key) => key[0] == 0;
 
+    /// <summary>Returns true for the key of an idempotency record of either kind.</summary>
+    public static bool IsIdempotencyRecord(ReadOnlySpan<byte> key) => key is [0, (byte)'r' or (byte)'s', ..];
+
     /// <summary>Returns true if an exception means that a row cannot be read or parsed.</summary>
     public static bool IsDamage(Exception exception) =>
         exception is RocksDbException or ArgumentException or InvalidDataException or OverflowException;

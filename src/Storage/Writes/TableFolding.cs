@@ -82,7 +82,7 @@ internal sealed class TableFolding(
     {
         for (int keyNumber = 0; keyNumber < table.KeyCount; keyNumber++)
         {
-            table.TryGet(keyNumber, int.MaxValue, out TableRow row);
+            TableRow row = table.LastOf(keyNumber);
             if (row.LongEntry is not null || row.Header.Stored.HasSeparateValue)
             {
                 cache.Replace(row.LongEntry?.Key ?? RowFormat.DecodeText(row.Key), row.LongEntry);

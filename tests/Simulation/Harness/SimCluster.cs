@@ -75,7 +75,7 @@ internal sealed partial class SimCluster
         Storage.ViewStored += view => _viewLog.Add(view, SurvivorsOf);
         Storage.ViewStored += view => _onOneDisk.RemoveAll(_ => view.OtherInSync);
         IEnumerable<VoterStatus> voters = Enumerable
-            .Range(0, Math.Min(options.Nodes, VoterReport.MinToSpareOne))
+            .Range(0, options.Nodes < VoterReport.MinToSpareOne ? 1 : VoterReport.MinToSpareOne)
             .Select(static i => new VoterStatus($"voter-{i}", Answers: true));
         Nodes =
         [
@@ -86,6 +86,7 @@ internal sealed partial class SimCluster
                     Failed = OnFailed,
                     Committing = CheckOnTwoDisks,
                     Voters = new VoterReport(Number: 1, [.. voters]),
+                    Names = [.. Enumerable.Range(0, options.Nodes).Select(static i => $"node-{i}")],
                     IsSmallVoter = options.SmallVoters.Contains($"node-{i}"),
                     MaxDrift = options.MaxDrift,
                     Configuration = options.ChangesSettings ? new(_settings) : null,

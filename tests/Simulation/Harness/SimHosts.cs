@@ -89,6 +89,9 @@ internal sealed class SimNode(
     /// <summary>Eligible nodes count as these voters, although the simulation runs those on hosts of their own.</summary>
     public required VoterReport Voters { get; init; }
 
+    /// <summary>The names of all nodes.</summary>
+    public required string[] Names { get; init; }
+
     /// <summary>True if the node counts as a voter although it is not eligible.</summary>
     public bool IsSmallVoter { get; init; }
 
@@ -134,6 +137,12 @@ internal sealed class SimNode(
             Commands = Commands,
             CommandThread = CommandThread,
             Voters = () => settings.IsEligible || IsSmallVoter ? Voters : VoterReport.None,
+            Down = () =>
+                [
+                    .. Names
+                        .Except(network.Membership.KnownTo(Name).Names)
+                        .Select(static name => new DownNode(name, default)),
+                ],
 
             // The delay lets several batches be applied while a query holds its snapshot.
             NewQueryThread = () => new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 60),

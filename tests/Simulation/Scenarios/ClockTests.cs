@@ -129,6 +129,25 @@ public sealed class ClockTests
     }
 
     [Fact]
+    public static void Of_two_nodes_the_one_that_starts_first_does_not_set_a_wrong_time()
+    {
+        var cluster = new SimCluster(seed: 3, new SimOptions { Nodes = 2, AreClocksRight = true });
+        var put = new Write("session", [1], TimeToLive: SessionTime);
+        Assert.Equal(WriteOutcome.Created, cluster.Call(cluster.Nodes[0], node => node.WriteAsync(put)).Outcome);
+        cluster.RunFor(SettlingTime);
+        SimNode first = cluster.Masters[0];
+        cluster.Kill(cluster.Masters[1], TimeSpan.FromSeconds(7));
+        cluster.Kill(first, TimeSpan.FromSeconds(3));
+        cluster.RunFor(TimeSpan.FromSeconds(3.001));
+
+        first.JumpWallClock(TimeSpan.FromHours(2));
+        cluster.RunFor(2 * SettlingTime);
+
+        ReadOptions strong = new(IsStrong: true);
+        Assert.Equal(ReadOutcome.Found, cluster.Call(first, node => node.GetAsync("session", strong)).Outcome);
+    }
+
+    [Fact]
     public void A_lone_master_that_restarts_takes_the_time_that_a_node_with_a_wrong_clock_has_kept()
     {
         SimNode primary = Primary;

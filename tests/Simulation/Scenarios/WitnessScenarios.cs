@@ -312,7 +312,7 @@ internal sealed class WitnessScenarios
         SimNode away = TakeSecondaryAway();
         Witness.Drive.RoomBytes = 0;
         TryWrite();
-        RequireWritesWait($"the witness {Witness.Name} has room");
+        RequireWritesWait($"the witness {Witness.Name} is full");
 
         Witness.Drive.RoomBytes = null;
         Write(keys: 3);

@@ -44,12 +44,22 @@ public sealed class RowCacheTests : IDisposable
         _cache.Offer(Key(1), [1], before);
         Assert.Equal([1], Find(1));
 
-        List<RowCache.Change> deletion = [_cache.Prepare(Key(1), [])];
-        Assert.Equal([1], Find(1));
-        _cache.Replace(deletion);
+        Write(1, []);
         _cache.Offer(Key(1), [1], before);
 
         Assert.Equal([], Find(1)!); // the cache knows that the key is absent
+    }
+
+    [Fact]
+    public void Overwrites_evict_no_other_row()
+    {
+        Write(1, [1]);
+        for (int i = 0; i < CacheBytes; i++)
+        {
+            Write(2, [(byte)i, 2]);
+        }
+
+        Assert.Equal([1], Find(1));
     }
 
     [Fact, Trait("Category", "long")]
@@ -61,7 +71,7 @@ public sealed class RowCacheTests : IDisposable
             // The writer also waits for the reader, which may begin late.
             for (int i = 0; i < 500_000 || Volatile.Read(ref reads) < 1000; i++)
             {
-                Write(i % 8, [.. Enumerable.Repeat((byte)i, 2000)]);
+                Write(i % 8, [.. Enumerable.Repeat((byte)i, 2000 - (i / 8 % 2))]); // in place, or at the end
             }
         });
         for (int i = 0; !writer.IsCompleted; i++)
@@ -69,7 +79,10 @@ public sealed class RowCacheTests : IDisposable
             Volatile.Write(ref reads, i);
             if (Find(i % 8) is { } row)
             {
-                Assert.Equal((2000, i % 8, -1), (row.Length, row[0] % 8, row.AsSpan().IndexOfAnyExcept(row[0])));
+                Assert.Equal(
+                    (2000 - (row[0] / 8 % 2), i % 8, -1),
+                    (row.Length, row[0] % 8, row.AsSpan().IndexOfAnyExcept(row[0]))
+                );
             }
         }
 
@@ -78,7 +91,11 @@ public sealed class RowCacheTests : IDisposable
 
     private static byte[] Key(int number) => Encoding.UTF8.GetBytes($"key-{number}");
 
-    private void Write(int key, byte[] row) => _cache.Replace([_cache.Prepare(Key(key), row)]);
+    private void Write(int key, byte[] row)
+    {
+        _cache.OnWritten();
+        _cache.Replace(Key(key), row);
+    }
 
     private byte[]? Find(int key) =>
         _cache.TryGet(Key(key), new byte[RowCache.MaxRecordBytes], out ReadOnlySpan<byte> row) ? row.ToArray() : null;

@@ -21,6 +21,12 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
     private static readonly TimeSpan MaxFirstWait = TimeSpan.FromSeconds(5);
 
     private bool _hasReportedDoubt;
+    private bool _hasHeardOthers; // true once a round has had several clocks
+
+    private bool HasAbsentPartner =>
+        primary.View.Other is not null
+        || context.Services.Down().Count > 0
+        || context.Services.Voters().Voters.Any(voter => voter.Name is { } name && name != context.Name);
 
     /// <summary>
     /// Gives a time to a node that has inherited none from a former primary. Must end before the first batch.
@@ -71,7 +77,10 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
                 SetTime(round, round.Corrected);
             }
         }
-        else if (round.Decide(context.State.LastTime, trustsOneAnswer: false) is { } time)
+        // A lone clock of two that was behind the last write has been corrected.
+        else if (
+            round.Decide(context.State.LastTime, trustsOneAnswer: round.NodeCount == 2 && !_hasHeardOthers) is { } time
+        )
         {
             SetTime(round, time);
         }
@@ -130,6 +139,9 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
         // is no voter knows only from the view that there are at least three.
         int minVoters = primary.View.NeedsTwoDisks && !context.Services.IsStandalone ? VoterReport.MinToSpareOne : 0;
         int count = Math.Max(nodes.Length, Math.Max(minVoters, context.Services.Voters().Voters.Length));
+
+        // Of two nodes, one may start a moment before the other.
+        count = count == 1 && HasAbsentPartner ? 2 : count;
         if (count == 1)
         {
             context.Clock.UseWallClock();
@@ -139,6 +151,7 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
         DateTimeOffset time = context.UtcNow;
         long timestamp = context.Timestamp;
         ClockReading?[] readings = await Task.WhenAll(nodes.Select(name => ReadClockAsync(name, timestamp)));
+        _hasHeardOthers |= readings.Count(static reading => reading is not null) > 1;
         return new ClockRound(time, timestamp, [.. readings.OfType<ClockReading>()], count);
     }
 
