@@ -14,7 +14,7 @@ namespace Diststore.Storage.Rows;
 /// A hash table, the <em>index</em>, has their positions. Both are outside of the managed heap, because the garbage
 /// collector would otherwise move and visit millions of objects.
 /// </remarks>
-internal sealed unsafe partial class RowCache : IDisposable
+internal sealed unsafe class RowCache : IDisposable
 {
     /// <summary>The size of the longest record: the lengths of key and row, the key, and the row.</summary>
     public const int MaxRecordBytes = 2560;
@@ -22,8 +22,6 @@ internal sealed unsafe partial class RowCache : IDisposable
     private const int LengthsBytes = 2 * sizeof(ushort);
     private const int SlotsPerBucket = 8;
     private const int BytesPerSlot = 96; // of the whole cache
-    private const long HugePageBytes = 2 << 20;
-    private const int AdviseHugePages = 14; // MADV_HUGEPAGE
 
     // A slot has the record's position in its upper bits, and a tag from the key's hash in its lower bits. A position
     // counts all bytes that were ever appended. An empty slot is 0.
@@ -37,7 +35,7 @@ internal sealed unsafe partial class RowCache : IDisposable
 
     // Keys share these counters by their hash. One is odd while a record of its keys is overwritten in place.
     private readonly int[] _overwrites = new int[1024];
-    private bool _prefersHugePages; // guarded by _lock
+
     private long* _index;
     private byte* _ring;
     private long _end; // the position behind the newest record; written under _lock
@@ -173,31 +171,6 @@ internal sealed unsafe partial class RowCache : IDisposable
         && BinaryPrimitives.ReadUInt16LittleEndian(record[sizeof(ushort)..]) >= rowLength
         && record[LengthsBytes..].StartsWith(key);
 
-    [LibraryImport("libc", EntryPoint = "madvise")]
-    [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
-    private static partial int Advise(long address, long bytes, int advice);
-
-    // With small pages, each look-up in a large cache also misses the processor's cache of addresses. A small cache keeps
-    // them, because a huge page takes its memory at once.
-    private void PreferHugePagesOnceLarge()
-    {
-        if (_prefersHugePages || _end - _ringBytes < 2 * HugePageBytes || !OperatingSystem.IsLinux())
-        {
-            return;
-        }
-
-        _prefersHugePages = true;
-        Prefer((long)_ring, _ringBytes);
-        Prefer((long)_index, _bucketCount * SlotsPerBucket * sizeof(long));
-
-        // This is only advice, which a kernel may refuse.
-        static void Prefer(long address, long bytes)
-        {
-            long skipped = -address & (HugePageBytes - 1);
-            _ = Advise(address + skipped, Math.Max(0, bytes - skipped) & -HugePageBytes, AdviseHugePages);
-        }
-    }
-
     private void Set(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
         ulong hash = HashOf(key);
@@ -215,7 +188,6 @@ internal sealed unsafe partial class RowCache : IDisposable
         {
             // Readers must see the new end before an old record changes.
             position = Interlocked.Exchange(ref _end, _end + bytes);
-            PreferHugePagesOnceLarge();
             Write(RecordAt(position), key, row);
             Volatile.Write(ref *slot, (position << TagBits) | TagOf(hash));
         }

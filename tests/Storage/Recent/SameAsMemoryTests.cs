@@ -117,7 +117,7 @@ public sealed class SameAsMemoryTests
         }
     }
 
-    private static async Task CompareAsync(Random random, IStore model, IStore store, DateTimeOffset now)
+    private static async Task CompareAsync(Random random, MemoryStore model, RocksStore store, DateTimeOffset now)
     {
         Assert.Equal(model.State with { Epochs = store.State.Epochs }, store.State);
         var scan = new KeyScan(KeyOf(random), random.Next(1, 100), int.MaxValue, Tombstones: random.Next(2) == 0);

@@ -21,7 +21,7 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
     private static readonly TimeSpan MaxFirstWait = TimeSpan.FromSeconds(5);
 
     private bool _hasReportedDoubt;
-    private bool _hasHeardOthers; // true once a round has had several clocks
+    private bool _doubtsOnlyItself; // true if its own clock has left the time open, and no other one has answered
 
     private bool HasAbsentPartner =>
         primary.View.Other is not null
@@ -46,6 +46,7 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
             }
             else if (beganLate || round.Readings.Length == round.NodeCount)
             {
+                _doubtsOnlyItself = round is { NodeCount: 2, Readings: [_] };
                 LeaveOpen(round, round.LowerBound(context.State.LastTime));
             }
             else
@@ -77,10 +78,7 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
                 SetTime(round, round.Corrected);
             }
         }
-        // A lone clock of two that was behind the last write has been corrected.
-        else if (
-            round.Decide(context.State.LastTime, trustsOneAnswer: round.NodeCount == 2 && !_hasHeardOthers) is { } time
-        )
+        else if (round.Decide(context.State.LastTime, trustsOneAnswer: _doubtsOnlyItself) is { } time)
         {
             SetTime(round, time);
         }
@@ -151,7 +149,7 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
         DateTimeOffset time = context.UtcNow;
         long timestamp = context.Timestamp;
         ClockReading?[] readings = await Task.WhenAll(nodes.Select(name => ReadClockAsync(name, timestamp)));
-        _hasHeardOthers |= readings.Count(static reading => reading is not null) > 1;
+        _doubtsOnlyItself &= readings.Count(static reading => reading is not null) == 1;
         return new ClockRound(time, timestamp, [.. readings.OfType<ClockReading>()], count);
     }
 
