@@ -604,7 +604,7 @@ public sealed partial class RocksStore : IStore
             _compactionPolicy,
             watermark,
             _instruments,
-            _options.ClusterId,
+            _options,
             opened
         );
         var log = new RedoLog(_options.Path, opened.Redone.Records);

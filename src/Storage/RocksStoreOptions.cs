@@ -37,6 +37,9 @@ public sealed record RocksStoreOptions
     /// <summary>Replaces <see cref="DiskBudget.TableBytes"/>, so that a test can fold often.</summary>
     internal long? TableBytes { get; init; }
 
+    /// <summary>Runs at the start of each fold, so that a test can make it hang or fail.</summary>
+    internal Action? BeforeFold { get; init; }
+
     // The system would refuse to reserve more memory than it has.
     internal long RowCacheBytes => Math.Min(CacheBytes / 3 * 2, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 3 * 2);
 

@@ -1,14 +1,18 @@
+using Diststore.Core.Model.Entries;
 using Diststore.Storage.Files;
 using Diststore.Storage.Tests.Contract;
 
 namespace Diststore.Storage.Tests;
 
 /// <summary>
-/// A log that is missing or cut in the middle is found when the store opens. The end of an honest crash is not.
+/// A log of RocksDB that is missing or cut in the middle is found when the store opens. The end of an honest crash is not.
 /// </summary>
 [Trait("Category", "long")]
 public sealed class LogHoleTests : IDisposable
 {
+    private const int Logs = 3;
+    private const int WritesPerLog = 1000;
+
     private readonly TestFolder _folder = new();
 
     public void Dispose() => _folder.Dispose();
@@ -41,25 +45,20 @@ public sealed class LogHoleTests : IDisposable
         Refused();
     }
 
-    [Fact]
-    public async Task A_copy_of_an_open_store_opens_although_its_newest_log_is_torn()
+    [SkippableFact]
+    public async Task After_a_power_cut_the_redo_log_replaces_a_torn_fold()
     {
-        string copy = Path.Combine(_folder.Path, "copy");
-        await FillAsync(logs =>
+        TestFolder? copy = null;
+        await FillAsync(_ => copy = _folder.CopyAsKilled());
+        using TestFolder killed = copy!;
+        File.Delete(Path.Combine(killed.Options.Path, WatermarkFile.Name));
+        using (FileStream newest = File.OpenWrite(killed.NewestLog()))
         {
-            Directory.CreateDirectory(copy);
-            string[] own = Directory.GetFiles(_folder.Options.Path, "diststore.*"); // locked
-            foreach (string file in Directory.EnumerateFiles(_folder.Options.Path).Except(own))
-            {
-                File.Copy(file, Path.Combine(copy, Path.GetFileName(file)));
-            }
-
-            using FileStream newest = File.OpenWrite(Path.Combine(copy, Path.GetFileName(logs[^1])));
             newest.SetLength(newest.Length - 5);
-        });
+        }
 
-        await using RocksStore store = RocksStore.Open(TestFolder.OptionsOf(copy));
-        Assert.InRange(store.State.Applied.Sequence, 131_500, 132_000);
+        await using RocksStore store = killed.Open();
+        Assert.Equal(2 * Logs * WritesPerLog, store.State.Last.Sequence);
         Assert.Null((await StoreContract.ScrubAsync(store)).Difference);
     }
 
@@ -73,9 +72,14 @@ public sealed class LogHoleTests : IDisposable
         for (int round = 0; round < 2; round++)
         {
             await using RocksStore store = _folder.Open();
-            await store.FillAsync(30_000);
-            await store.FillAsync(30_000);
-            await store.FillAsync(6_000);
+            await store.FillAsync(WritesPerLog);
+            for (int log = 1; log < Logs; log++)
+            {
+                await BeginLogAsync(store);
+                await store.FillAsync(WritesPerLog);
+            }
+
+            await store.FoldAsync();
             logs = [.. Directory.GetFiles(_folder.Options.Path, "*.log").Order(StringComparer.Ordinal)];
             if (round == 1)
             {
@@ -85,5 +89,15 @@ public sealed class LogHoleTests : IDisposable
 
         Assert.True(logs.Length > 2);
         return logs[^2];
+    }
+
+    // The local-only entries fill their buffer. RocksDB still needs the earlier log for all other rows.
+    private async Task BeginLogAsync(RocksStore store)
+    {
+        string before = _folder.NewestLog();
+        while (_folder.NewestLog() == before)
+        {
+            await store.PutLocalOnlyAsync(new Entry("ballast", new byte[1 << 20], null, LogPosition.Zero));
+        }
     }
 }

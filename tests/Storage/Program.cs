@@ -11,6 +11,18 @@ internal static class Program
             return 0;
         }
 
+        if (args is ["open", string stopped])
+        {
+            await RocksStore.Open(TestFolder.OptionsOf(stopped)).DisposeAsync();
+            return 0;
+        }
+
+        if (args is ["script", string data, string copy])
+        {
+            await new Redo.PowerCutScript().RunAsync(data, copy);
+            return 0;
+        }
+
         if (args is not ["crash", string path, string seed])
         {
             Console.Error.WriteLine("this is a test assembly: run it with dotnet test");

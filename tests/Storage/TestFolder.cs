@@ -10,9 +10,10 @@ using RocksDbSharp;
 namespace Diststore.Storage.Tests;
 
 /// <summary>A temporary folder for a store.</summary>
-internal sealed class TestFolder : IDisposable
+/// <param name="inMemory">True to avoid the disk, for a test with many fsyncs.</param>
+internal sealed class TestFolder(bool inMemory = false) : IDisposable
 {
-    private readonly TempDirectory _folder = new();
+    private readonly TempDirectory _folder = new(inMemory);
 
     public string Path => _folder.Path;
 
@@ -29,6 +30,15 @@ internal sealed class TestFolder : IDisposable
         };
 
     public RocksStore Open() => RocksStore.Open(Options);
+
+    /// <summary>Returns what a kill would leave of the open store. It must not be writing.</summary>
+    public TestFolder CopyAsKilled()
+    {
+        Needs.Unix("a copy of a locked file");
+        var copy = new TestFolder(inMemory);
+        Programs.Run("cp", "-a", Options.Path, copy.Path); // .NET respects the lock on the watermark
+        return copy;
+    }
 
     /// <summary>Opens the database directly, to inspect and change rows.</summary>
     public RocksDbSharp.RocksDb OpenDatabase()

@@ -19,7 +19,7 @@ internal sealed class TableFolding(
     CompactionPolicy compactionPolicy,
     WatermarkFile watermark,
     StorageInstruments instruments,
-    string clusterId,
+    RocksStoreOptions options,
     OpenedStore opened
 )
 {
@@ -36,6 +36,7 @@ internal sealed class TableFolding(
         try
         {
             WriteTable table = next.Frozen!;
+            options.BeforeFold?.Invoke();
             Write(table, state, position);
             UpdateCache(table);
             next.DropFrozen();
@@ -70,7 +71,7 @@ internal sealed class TableFolding(
 
         // All meta rows, because no other node can supply them. If they had only one copy in an old table file, damage
         // to that file would defeat a repair.
-        MetaRows.Write(rows.PutMeta, clusterId, opened.Id, state);
+        MetaRows.Write(rows.PutMeta, options.ClusterId, opened.Id, state);
         MetaRows.WriteRedo(rows.PutMeta, position);
         rows.Write();
         _storedPending = state.Pending;

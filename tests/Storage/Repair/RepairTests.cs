@@ -14,6 +14,7 @@ public sealed class RepairTests : IDisposable
 {
     private const int Keys = 3000;
     private const int SmallWrites = 50; // at the end of the log
+    private const int FoldedWrites = 10; // the last of those have records of their own in RocksDB's log
     private const int LogBlockBytes = 32 << 10;
 
     private readonly TestFolder _folder = new();
@@ -321,6 +322,7 @@ public sealed class RepairTests : IDisposable
             Batch batch = StoreWrites.Next(store.State.Last, ($"small{i}", "1"));
             await store.AppendAsync(1, batch);
             await store.ApplyAsync(batch.Last);
+            await (i < SmallWrites - FoldedWrites ? Task.CompletedTask : store.FoldAsync());
         }
 
         await store.AppendAsync(1, StoreWrites.Next(store.State.Last, ("last", "pending")));

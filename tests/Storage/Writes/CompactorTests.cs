@@ -127,6 +127,7 @@ public sealed class CompactorTests : IDisposable
         await FillAsync(store, LongValueBytes);
         Assert.Null(await store.ScrubAsync(restart: true));
         await DeleteAsync(store, LongValueBytes);
+        await store.FoldAsync();
 
         ScrubResult? result = await store.ScrubAsync(restart: false);
         Assert.Equal(store.State.Applied, result?.Applied);

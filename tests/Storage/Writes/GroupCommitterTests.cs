@@ -56,19 +56,19 @@ public sealed class GroupCommitterTests : IDisposable
         using var counts = new StorageCounts();
         await using RocksStore store = RocksStore.Open(_folder.Options with { NodeName = counts.Node });
         int count = 0;
-        Task[] first = [.. Enumerable.Range(0, Ahead).Select(_ => PutAsync())];
+        Task[] first = [.. Enumerable.Range(0, Ahead).Select(_ => AppendAsync())];
         while (!first[^1].IsCompleted)
         {
             Assert.InRange(counts.Batches, 0, Most);
             if (count < counts.Batches + Ahead)
             {
-                _ = PutAsync(); // the queue is never empty, unless this thread has to wait for a processor
+                _ = AppendAsync(); // the queue is never empty, unless this thread has to wait for a processor
             }
         }
 
         await Task.WhenAll(first);
 
-        Task PutAsync() => store.PutLocalOnlyAsync(new Entry($"k{count++}", [1], null, LogPosition.Zero)).AsTask();
+        Task AppendAsync() => store.AppendAsync(1, StoreWrites.Next(new(count == 0 ? 0 : 1, count++), ("a", "1"))).AsTask();
     }
 
     [Fact]
