@@ -38,7 +38,12 @@ internal sealed class StoreWriter(
     /// <summary>Applies again what only the redo log has, and folds, so that the log can begin anew.</summary>
     public void Recover(LogPosition applied)
     {
-        ApplyToTable(State.ApplyThrough(applied));
+        // Each published batch frees the long values that it replaces. The patches of one log can restore gigabytes.
+        foreach (Batch batch in State.ApplyThrough(applied).Applied)
+        {
+            ApplyToTable(State.ApplyThrough(batch.Last));
+        }
+
         disk.OnUnloggedChange();
         disk.Sync();
     }
