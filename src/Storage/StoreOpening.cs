@@ -92,13 +92,13 @@ internal static class StoreOpening
         }
 
         RedoPosition start = ReadOrThrow(path, () => MetaRows.ReadRedo(db));
-        long records = start.Records + RedoLog.Read(path, start).LongCount();
-        if (records < requiredRecords)
+        (long readable, long synced) = RedoLog.Count(path, start, requiredRecords);
+        if (readable < synced)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Truncated,
                 $"the redo log in the data directory {path} was cut off or is damaged: "
-                    + $"only {records - start.Records} of its {requiredRecords - start.Records} records can be read"
+                    + $"only {readable - start.Records} of its {synced - start.Records} records can be read"
             );
         }
 

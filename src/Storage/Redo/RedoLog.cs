@@ -34,6 +34,7 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
     private long _generation = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
     private SafeFileHandle? _file; // of this generation, from its first record on
     private long _fileBytes;
+    private long _syncedRecords = records;
 
     /// <summary>The number of records that the store has had.</summary>
     public long Records { get; private set; } = records;
@@ -52,6 +53,25 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
         Read(folder, start, skipsDamage: true);
 
     /// <summary>
+    /// Returns the number of records up to the first one that is missing or torn, and the number that were synced. If the
+    /// second is higher, the log is damaged. Otherwise a crash has torn the rest before it was acknowledged.
+    /// </summary>
+    /// <param name="folder">The data directory.</param>
+    /// <param name="start">The position that RocksDB has.</param>
+    /// <param name="synced">The watermark's number. After a power cut it is old, and only later records show more.</param>
+    public static (long Readable, long Synced) Count(string folder, RedoPosition start, long synced)
+    {
+        long readable = start.Records;
+        foreach (byte[] body in Salvage(folder, start))
+        {
+            readable += RedoRecord.NumberOf(body) == readable ? 1 : 0;
+            synced = Math.Max(synced, RedoRecord.SyncedOf(body));
+        }
+
+        return (readable, synced);
+    }
+
+    /// <summary>
     /// Continues in the other file, and returns the new position. All records must be synced, and RocksDB must have
     /// those of the other file on its disk before the next append.
     /// </summary>
@@ -67,7 +87,7 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
     /// <summary>Writes a record without waiting for the disk. Returns its size without the padding.</summary>
     public int Append(AppliedMark applied, Batch? batch)
     {
-        new RedoRecord(Records, applied, batch).AppendTo(_record.Clear().Long(_generation).Int(0).Long(0));
+        new RedoRecord(Records, _syncedRecords, applied, batch).AppendTo(_record.Clear().Long(_generation).Int(0).Long(0));
         ReadOnlySpan<byte> body = _record.Written[HeaderBytes..];
         BinaryPrimitives.WriteInt32BigEndian(_record.Rewrite(LengthOffset), body.Length);
         BinaryPrimitives.WriteUInt64BigEndian(_record.Rewrite(HashOffset), XxHash3.HashToUInt64(body, _generation));
@@ -93,6 +113,7 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
     {
         DurableFiles.FsyncData(_file!, PathOf(folder, _generation));
         NeedsSync = false;
+        _syncedRecords = Records;
     }
 
     /// <summary>Cuts what the files do not need beyond a size. RocksDB must have the other file's records on its disk.</summary>

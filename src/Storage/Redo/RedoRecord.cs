@@ -21,23 +21,27 @@ internal readonly record struct AppliedMark(LogPosition Position, long Entries, 
 
 /// <summary>A record of the <see cref="RedoLog"/>.</summary>
 /// <param name="Number">The number of records that the store has had before.</param>
+/// <param name="Synced">The number of those that were on the disk when the record was written.</param>
 /// <param name="Applied">What was applied when the record was written.</param>
 /// <param name="Batch">The appended batch; null if the record only tests the disk.</param>
-internal sealed record RedoRecord(long Number, AppliedMark Applied, Batch? Batch)
+internal sealed record RedoRecord(long Number, long Synced, AppliedMark Applied, Batch? Batch)
 {
     public static long NumberOf(ReadOnlySpan<byte> body) => new RowReader(body).Long();
+
+    public static long SyncedOf(ReadOnlySpan<byte> body) => new RowReader(body[sizeof(long)..]).Long();
 
     public static RedoRecord Read(byte[] body)
     {
         var reader = new RowReader(body);
         long number = reader.Long();
+        long synced = reader.Long();
         var applied = new AppliedMark(reader.Position(), reader.Long(), reader.Long());
-        return new RedoRecord(number, applied, reader.Rest.IsEmpty ? null : RowFormat.ReadBatch(reader.Rest));
+        return new RedoRecord(number, synced, applied, reader.Rest.IsEmpty ? null : RowFormat.ReadBatch(reader.Rest));
     }
 
     public void AppendTo(RowWriter body)
     {
-        body.Long(Number).Position(Applied.Position).Long(Applied.Entries).Long(Applied.Digest);
+        body.Long(Number).Long(Synced).Position(Applied.Position).Long(Applied.Entries).Long(Applied.Digest);
         if (Batch is not null)
         {
             RowFormat.AppendBatch(body, Batch);

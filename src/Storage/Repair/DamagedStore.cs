@@ -203,11 +203,13 @@ internal sealed class DamagedStore : IDisposable
             AppliedBatches = applied;
             state = state with { Pending = pending.ToImmutable() };
             RedoPosition start = MetaRows.ReadRedo(_db);
-            RedoneState redone = RedoneState.Of(state, start.Records, RedoLog.Salvage(path, start), watermark.Applied);
+            (long readable, long synced) = RedoLog.Count(path, start, watermark.Records);
+            IEnumerable<byte[]> records = readable < synced ? RedoLog.Salvage(path, start) : RedoLog.Read(path, start);
+            RedoneState redone = RedoneState.Of(state, start.Records, records, watermark.Applied);
             RedoneBatches = redone.AppliedBatches;
             IsLogIntact =
                 _db.Sequence >= watermark.Sequence
-                && redone.Records >= watermark.Records
+                && readable >= synced
                 && !redone.HasGap
                 && Id != Guid.Empty
                 && _db.Get(ColumnFamily.Meta, MetaRows.Summary) is { } summary
