@@ -129,7 +129,13 @@ internal static class StoreRepair
             foreach (IGrouping<string, LoggedEntry> changes in _redone)
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                if (LoggedEntry.Restore(builder.Read(changes.Key), changes) is { } restored)
+                Entry? copied = builder.Read(changes.Key);
+                if (copied?.Version.Sequence >= changes.Last().Version.Sequence)
+                {
+                    continue; // the newest state was unreadable, and an older one names records that were folded
+                }
+
+                if (LoggedEntry.Restore(copied, changes) is { } restored)
                 {
                     builder.Put(restored, now);
                 }
