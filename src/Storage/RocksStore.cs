@@ -472,9 +472,10 @@ public sealed partial class RocksStore : IStore
     /// <remarks>A pass reads only RocksDB.</remarks>
     public async ValueTask<ScrubResult?> ScrubAsync(bool restart)
     {
-        if ((restart || _scrub is null) && Failure is null)
+        if (restart || _scrub is null)
         {
-            await FoldAsync();
+            // The store reports a failed fold itself. As a failed read, it would stop a node whose disk is only full.
+            await FoldAsync().IgnoreFailure();
         }
 
         return await RunScanAsync(_listingScans, () => ScrubStep(restart));

@@ -122,7 +122,9 @@ internal sealed class FailureReportingStore(
     public ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(DateTimeOffset now, int limit, TaskKind kind) =>
         ObserveRead(inner.ReadExpiredAsync(now, limit, kind), _scans);
 
-    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => ObserveRead(inner.ScrubAsync(restart), _scans);
+    // The first step waits for a write of the store too, which must not count as a read that hangs.
+    public ValueTask<ScrubResult?> ScrubAsync(bool restart) =>
+        ObserveAsync(inner.ScrubAsync(restart), restart ? null : _scans, onReadFailed);
 
     public ValueTask<WriteOutcome> PutLocalOnlyAsync(Entry entry, long maxBytes = long.MaxValue) =>
         ObserveWrite(inner.PutLocalOnlyAsync(entry, maxBytes));
