@@ -79,6 +79,11 @@ internal sealed class WriteBehind(
     /// </summary>
     public void FoldIfDue()
     {
+        if (!_fold.IsCompleted && time.GetElapsedTime(_foldBeganAt) >= FoldPeriod)
+        {
+            _fold.GetAwaiter().GetResult(); // otherwise the probes of an idle node would succeed
+        }
+
         bool isOld = _changedAt is { } changedAt && time.GetElapsedTime(changedAt) >= FoldPeriod;
         long maxLogBytes = _changedAt is null ? Math.Min(MaxIdleLogBytes, logBytes) : logBytes;
         if (isOld || recent.Table.Bytes >= tableBytes || log.Bytes >= maxLogBytes)
