@@ -140,6 +140,11 @@ internal sealed class WriteBehind(
                 return;
             }
 
+            if (log.Bytes > 0)
+            {
+                OnChanged(); // otherwise damage to the record of a probe would condemn a store that RocksDB has whole
+            }
+
             Fold();
             log.Trim(keptBytes: 0);
         }
