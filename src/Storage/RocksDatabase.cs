@@ -313,7 +313,7 @@ internal sealed class RocksDatabase : IDisposable
         exception as StoreFailedException
         ?? Fail(
             operation,
-            exception.ToString(),
+            exception is IOException ? exception.Message : exception.ToString(),
             isDamage: exception is InvalidDataException,
             StoreOpenException.IsDiskFull(exception)
         );
