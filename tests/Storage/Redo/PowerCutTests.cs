@@ -74,7 +74,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
             "strace",
             [.. TracedDisk.Arguments, "-e", "inject=write:delay_enter=5000", "-o", directory["trace"], .. script]
         );
-        return File.ReadAllLines(directory["trace"]);
+        return File.ReadAllText(directory["trace"]).Replace(" <unfinished ...>\n", "", StringComparison.Ordinal).Split('\n');
     }
 
     private static async Task<Outcome> OpenAsync(Dictionary<string, byte[]> files)
