@@ -131,6 +131,34 @@ internal static class ClusterTargets
         return true;
     }
 
+    /// <summary>The length of a base in two bytes, and a patch of it. The value survives being patched again.</summary>
+    public static bool ParsePatch(byte[] input)
+    {
+        if (input is not [var high, var low, .. var patch])
+        {
+            return false;
+        }
+
+        byte[] former = [.. Enumerable.Range(0, (high << 8) | low).Select(static i => (byte)(i * i / 7))];
+        byte[] value;
+        try
+        {
+            value = ValuePatch.Apply(former, patch);
+        }
+        catch (InvalidDataException)
+        {
+            return false;
+        }
+
+        Assert.Equal(ValuePatch.LengthOf(patch), value.Length);
+        if (ValuePatch.Between(baseSequence: 1, former, value) is { } again)
+        {
+            Assert.True(value.SequenceEqual(ValuePatch.Apply(former, again)), "the value has changed");
+        }
+
+        return true;
+    }
+
     private static byte[] Written(Datagram datagram)
     {
         byte[] to = new byte[DatagramCodec.MaxBytes];

@@ -6,6 +6,8 @@ using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;
 using Diststore.Storage;
 using Diststore.Storage.Backups;
+using Diststore.Storage.Redo;
+using Diststore.Storage.Rows;
 using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Fuzz;
@@ -27,6 +29,27 @@ internal static class FileTargets
         {
             return false;
         }
+    }
+
+    /// <summary>A record of the redo log without its hash. Its batch can be used, and survives being written again.</summary>
+    public static bool ParseRedoRecord(byte[] input)
+    {
+        RedoRecord record;
+        try
+        {
+            record = RedoRecord.Read(input);
+        }
+        catch (Exception exception) when (RowFormat.IsDamage(exception))
+        {
+            return false;
+        }
+
+        var body = new RowWriter();
+        record.AppendTo(body);
+        RedoRecord again = RedoRecord.Read(body.Written.ToArray());
+        Assert.Equal(record with { Batch = null }, again with { Batch = null });
+        Assert.Equal((record.Batch?.Last, record.Batch?.CountBytes()), (again.Batch?.Last, again.Batch?.CountBytes()));
+        return true;
     }
 
     /// <summary>A file of access tokens and cluster-wide settings. Its content survives an export.</summary>

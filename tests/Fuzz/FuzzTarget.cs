@@ -26,6 +26,8 @@ internal sealed record FuzzTarget(string Name, Func<byte[], bool> Parse)
         new("handshake", ClusterTargets.ParseHandshake),
         new("tls-hello", static input => ClientHello.IsCheap(input)),
         new("entry", ClusterTargets.ParseEntry),
+        new("patch", ClusterTargets.ParsePatch),
+        new("redo-record", FileTargets.ParseRedoRecord),
         new("backup", FileTargets.ParseBackup),
         new("tokens-file", FileTargets.ParseTokens),
         new("settings-file", FileTargets.ParseSettings),

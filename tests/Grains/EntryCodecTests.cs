@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.IO.Pipelines;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -81,6 +82,26 @@ public sealed class EntryCodecTests : IDisposable
             Assert.True(pipe.Reader.TryRead(out System.IO.Pipelines.ReadResult read));
             Assert.Equal(key, Serializer.Deserialize<Entry[]>(read.Buffer)![1].Key);
         }
+    }
+
+    [Fact]
+    public void A_batch_carries_only_the_patch_of_an_entry_and_no_other_message_takes_one()
+    {
+        var former = new Entry("k", new byte[100_000], "text/plain", new LogPosition(1, 2));
+        Entry next = former with { Value = [.. former.Value!, 1], Version = new(1, 3), ExpiresAt = DateTimeOffset.UnixEpoch };
+        var deleted = new Entry("deleted", null, null, new LogPosition(1, 4));
+        var sent = new Batch(former.Version, [LoggedEntry.Replacing(KeyState.Of(former), next), deleted], default);
+
+        byte[] bytes = Serializer.SerializeToArray(sent);
+        Batch received = Serializer.Deserialize<Batch>(bytes)!;
+
+        Assert.InRange(bytes.Length, 1, 200);
+        Assert.Equal([null, deleted], received.Entries.Select(static entry => entry.Whole));
+        Assert.Equal(next, received.Entries[0].Restore(former));
+        Assert.Equal(sent.CountBytes(), received.CountBytes());
+        Assert.Equal(bytes, Serializer.SerializeToArray(received)); // as a new primary passes it on
+        byte[] alone = Serializer.SerializeToArray(sent.Entries[0]);
+        Assert.Throws<InvalidDataException>(() => Serializer.Deserialize<Entry>(alone));
     }
 
     [Fact]

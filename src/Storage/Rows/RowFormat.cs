@@ -265,10 +265,12 @@ internal static class RowFormat
         LogPosition before = reader.Position();
         var orderedAt = new DateTimeOffset(reader.Long(), TimeSpan.Zero);
         int count = reader.Int();
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(count);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(count, row.Length);
         ImmutableArray<LoggedEntry>.Builder entries = ImmutableArray.CreateBuilder<LoggedEntry>(count);
         for (int i = 0; i < count; i++)
         {
-            string key = reader.Text()!;
+            string key = DecodeText(reader.TextBytes());
             ReadOnlySpan<byte> entryRow = reader.Take(reader.Int());
             entries.Add(LoggedEntry.Read(ReadEntry(key, entryRow), isPatch: (entryRow[VersionBytes] & PatchFlag) != 0));
         }

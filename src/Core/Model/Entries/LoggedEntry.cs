@@ -55,8 +55,18 @@ public readonly record struct LoggedEntry
     }
 
     /// <summary>Returns an entry that was read with its <see cref="Content"/> as the value.</summary>
-    public static LoggedEntry Read(Entry read, bool isPatch) =>
-        isPatch ? new LoggedEntry(read with { Value = [] }, read.Value) : read;
+    /// <exception cref="InvalidDataException">The patch lacks its header.</exception>
+    public static LoggedEntry Read(Entry read, bool isPatch)
+    {
+        if (!isPatch)
+        {
+            return read;
+        }
+
+        return read.Value is { Length: >= ValuePatch.HeaderBytes } patch
+            ? new LoggedEntry(read with { Value = [] }, patch)
+            : throw new InvalidDataException("a patch lacks its header");
+    }
 
     /// <summary>
     /// Returns the entry of a key after some of its changes, in log order; null if a patch lacks its base.

@@ -16,7 +16,7 @@ public static class ValuePatch
     // Limits the number of steps, and so the time of a search.
     private const int MaxPatchBytes = 64 << 10;
 
-    private const int HeaderBytes = sizeof(long) + sizeof(int);
+    internal const int HeaderBytes = sizeof(long) + sizeof(int);
     private const int StepBytes = 3 * sizeof(int); // offset and length in the base, number of added bytes
 
     // Behind a difference, a sample of the value is searched in a window of the base.
