@@ -39,17 +39,20 @@ public sealed class ConfigurationTests
             }
         );
 
-    [Theory]
-    [MemberData(nameof(FrozenFiles.Releases), MemberType = typeof(FrozenFiles))]
-    public void The_file_is_read_whole_and_written_on(string release)
+    public ConfigurationTests()
     {
-        if (FrozenFiles.IsRecording && release == FrozenFiles.Release)
+        if (FrozenFiles.IsRecording)
         {
             new ConfigurationFile(Directory.CreateDirectory(FrozenFiles.PathOf("configuration")).FullName).Save(
                 new(Sample, new CopyOrigin(["a:12111"]))
             );
         }
+    }
 
+    [Theory]
+    [MemberData(nameof(FrozenFiles.Releases), MemberType = typeof(FrozenFiles))]
+    public void The_file_is_read_whole_and_written_on(string release)
+    {
         using TempDirectory copy = FrozenFiles.Copy("configuration", release);
         var file = new ConfigurationFile(copy.Path);
         (ClusterConfiguration read, CopyOrigin origin) = file.Read()!;

@@ -15,8 +15,8 @@ namespace Diststore.Silo.Tests.Frozen;
 
 /// <summary>
 /// The content of the frozen stores and of the backup, and their recording. The store <c>primary</c> has the data. The
-/// store <c>learner</c> has the state that a single node never has, and the store <c>witness</c> has the log of a
-/// witness.
+/// store <c>learner</c> has the state that a single node never has, the store <c>witness</c> has the log of a
+/// witness, and the store <c>killed</c> has records in both files of its redo log.
 /// </summary>
 public sealed class StoreSamples : IAsyncLifetime
 {
@@ -26,6 +26,7 @@ public sealed class StoreSamples : IAsyncLifetime
     internal const int Count = 300;
 
     private const int PageBytes = 256; // so that few elements make a tree of three levels
+    private const int BootIdOffset = 64; // in the watermark
     private const int BootIdBytes = 16;
 
     internal static DateTimeOffset RecordedAt { get; } = new(2026, 1, 2, 3, 4, 5, TimeSpan.Zero);
@@ -60,6 +61,7 @@ public sealed class StoreSamples : IAsyncLifetime
             await RecordAsync("primary", FillPrimaryAsync);
             await RecordAsync("learner", FillLearnerAsync);
             await RecordAsync("witness", FillWitnessAsync);
+            await RecordKilledAsync();
         }
     }
 
@@ -130,6 +132,10 @@ public sealed class StoreSamples : IAsyncLifetime
             )),
         ];
 
+    /// <summary>Returns a version of the key in the store <c>killed</c>. Each but the first is logged as a patch.</summary>
+    internal static Entry Patched(int sequence) =>
+        new("patched", Bytes($"{sequence}{LongText}{sequence}"), "text/csv", new LogPosition(1, sequence), Later);
+
     private static Guid Id(int number) => new($"{number:D32}");
 
     private static async Task RecordAsync(string name, Func<RocksStore, TestTime, Task> fill)
@@ -142,6 +148,52 @@ public sealed class StoreSamples : IAsyncLifetime
             await fill(store, time);
         }
 
+        Array.ForEach(Directory.GetFiles(path, "diststore.redo.?"), File.Delete); // a closed store needs no record
+        await CleanAsync(path);
+    }
+
+    // RocksDB has the first version, and the second as a pending batch. Each file of the log has two more.
+    private static async Task RecordKilledAsync()
+    {
+        using var folder = new TempDirectory();
+        using var mayFold = new ManualResetEventSlim(initialState: true);
+        int folds = 0;
+        RocksStoreOptions options = OptionsOf(folder.Path, new TestTime { Start = RecordedAt }) with
+        {
+            BeforeFold = () =>
+            {
+                Interlocked.Increment(ref folds);
+                mayFold.Wait();
+            },
+        };
+        await using RocksStore store = RocksStore.Open(options);
+        await WriteTwoAsync();
+        await store.FoldAsync();
+        await WriteTwoAsync();
+        mayFold.Reset();
+        Task folding = store.FoldAsync();
+        await Eventually.TrueAsync(() => Volatile.Read(ref folds) == 3);
+        await WriteTwoAsync();
+
+        Programs.Run("cp", "-r", folder.Path, FrozenFiles.PathOf("killed"));
+        mayFold.Set();
+        await folding;
+        await CleanAsync(FrozenFiles.PathOf("killed"));
+
+        async Task WriteTwoAsync()
+        {
+            for (int i = 0; i < 2; i++)
+            {
+                LogPosition last = (await store.ApplyAsync(store.State.Last)).Last;
+                KeyState former = KeyState.Of(await store.ReadAsync("patched"));
+                LoggedEntry next = LoggedEntry.Replacing(former, Patched((int)last.Sequence + 1));
+                await store.AppendAsync(1, new Batch(last, [next], RecordedAt));
+            }
+        }
+    }
+
+    private static async Task CleanAsync(string path)
+    {
         // No store needs these files, and some have paths of the recording machine.
         foreach (string pattern in (string[])["LOG*", "OPTIONS-*", "LOCK", "diststore.lock"])
         {
@@ -150,7 +202,7 @@ public sealed class StoreSamples : IAsyncLifetime
 
         string watermark = Path.Combine(path, "diststore.mark");
         byte[] bytes = await File.ReadAllBytesAsync(watermark);
-        Array.Clear(bytes, bytes.Length - BootIdBytes, BootIdBytes);
+        Array.Clear(bytes, BootIdOffset, BootIdBytes);
         await File.WriteAllBytesAsync(watermark, bytes);
     }
 

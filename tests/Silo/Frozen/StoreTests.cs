@@ -194,6 +194,20 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         static IEnumerable<object> PartsOf(Batch batch) => [batch.Before, batch.OrderedAt, .. batch.Entries];
     }
 
+    [Fact]
+    public async Task A_killed_store_replays_both_files_of_its_log_with_their_patches()
+    {
+        using TempDirectory copy = FrozenFiles.Copy("killed");
+        Assert.Equal(2, Directory.GetFiles(copy.Path, "diststore.redo.?").Length);
+        await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
+
+        Assert.Equal(Patched(5), await store.ReadAsync("patched"));
+        Assert.NotNull(Assert.Single(store.State.Pending).Entries[0].Patch);
+        await store.ApplyAsync(store.State.Last);
+        Assert.Equal(Patched(6), await store.ReadAsync("patched"));
+        await AssertIntactAsync(store);
+    }
+
     /// <summary>An earlier release must refuse such a store afterwards, because it would ignore a witness.</summary>
     [Theory]
     [InlineData(FrozenFiles.FirstCandidate)]
