@@ -14,6 +14,21 @@ public static class Batches
     public static ImmutableArray<Entry> WholeEntries(this Batch batch) =>
         [.. batch.Entries.Select(static entry => entry.Whole!)];
 
+    /// <summary>Returns the entries of a store's pending batches with their values, in log order.</summary>
+    public static IEnumerable<Entry> RestorePending(this MemoryStore store)
+    {
+        Dictionary<string, Entry?> newest = [];
+        foreach (LoggedEntry entry in store.State.Pending.SelectMany(static batch => batch.Entries))
+        {
+            store.TryRead(entry.Key, out Entry? applied);
+            newest[entry.Key] = entry.Restore(newest.GetValueOrDefault(entry.Key, applied));
+            yield return newest[entry.Key] ?? throw new InvalidOperationException($"{entry.Version} lacks its base");
+        }
+    }
+
+    /// <summary>Returns what remains of a batch's entries on the wire and in a log.</summary>
+    public static Batch WithPatchesOnly(this Batch batch) => batch with { Entries = [.. batch.Entries.Select(AsReceived)] };
+
     /// <summary>Returns what remains of an entry on the wire and in a log.</summary>
     public static LoggedEntry AsReceived(this LoggedEntry entry) =>
         entry.Patch is null

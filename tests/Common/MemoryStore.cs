@@ -172,6 +172,11 @@ public sealed class MemoryStore : IStore
                         ?? throw new InvalidOperationException(
                             $"the store lacks the base of {entry.Key} at {entry.Version}"
                         );
+                    if (entry is { Patch: not null, Whole: { } whole } && !whole.Equals(restored))
+                    {
+                        throw new InvalidOperationException($"the patch of {entry.Key} gives another value");
+                    }
+
                     Put(restored, batch.OrderedAt);
                 }
             }

@@ -261,6 +261,12 @@ internal sealed partial class SimCluster
             Clients.Start(i);
         }
 
+        var longValues = new SimLongValues(_pump, Nodes, RedisClients);
+        if (clients > 1)
+        {
+            longValues.Start();
+        }
+
         if (gatewayClients > 0)
         {
             Gateway.Start();
@@ -302,6 +308,7 @@ internal sealed partial class SimCluster
         RedisClients.IsStopped = true;
         CollectionClients.IsStopped = true;
         QueueClients.IsStopped = true;
+        longValues.IsStopped = true;
         _pump.RunUntil(faultDuration + Recovery + Settling);
         CheckRecovered(faultDuration);
         var checks = new SimChecks(_pump, _applied, _history, _viewLog);

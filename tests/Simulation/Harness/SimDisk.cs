@@ -101,13 +101,7 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
         }
     }
 
-    public void RecordApplied(IEnumerable<Batch> batches)
-    {
-        foreach (Batch batch in batches)
-        {
-            applied.Record(Content.State.Timeline, batch);
-        }
-    }
+    public void RecordApplied(IEnumerable<Entry> entries) => applied.Record(Content.State.Timeline, entries);
 
     /// <summary>Simulates the end of a process. Operations that were not synced may be lost.</summary>
     public void Crash()
@@ -225,9 +219,9 @@ internal sealed class AppliedLog(bool versionsAreUnique)
     /// <summary>The highest sequence of all entries.</summary>
     public long LastSequence { get; private set; }
 
-    public void Record(Guid timeline, Batch batch)
+    public void Record(Guid timeline, IEnumerable<Entry> entries)
     {
-        foreach (Entry entry in batch.WholeEntries())
+        foreach (Entry entry in entries)
         {
             LastSequence = Math.Max(LastSequence, entry.Version.Sequence);
             if (_entries.TryAdd((timeline, entry.Version.Sequence), entry))

@@ -45,6 +45,9 @@ internal sealed class SimNetwork(Pump pump)
     /// <summary>The writes whose reply has reached a relay.</summary>
     public int RelayedWrites { get; set; }
 
+    /// <summary>The entries that were sent as patches.</summary>
+    public int SentPatches { get; set; }
+
     /// <summary>The hosts that have reported a master to the registry.</summary>
     public HashSet<string> Reporters { get; } = [];
 

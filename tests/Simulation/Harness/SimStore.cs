@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
@@ -100,7 +101,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
             store =>
             {
                 ValueTask<AppendResult> result = store.AppendAsync(epoch, batch);
-                batch = batch with { Messages = null }; // the replay after a crash finds only what is persisted
+                batch = batch.WithPatchesOnly() with { Messages = null }; // the replay after a crash finds only that
                 return result;
             },
             bytes: batch.CountBytes()
@@ -116,10 +117,9 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         return EnqueueAsync(
             store =>
             {
-                Batch[] pending = [.. store.State.Pending];
-                ValueTask<StoreState> state = store.ApplyAsync(commit);
-                disk.RecordApplied(pending.Where(batch => !store.State.Pending.Contains(batch)));
-                return state;
+                ImmutableList<Batch> batches = store.State.ApplyThrough(commit).Applied;
+                disk.RecordApplied(store.RestorePending().Take(batches.Sum(static batch => batch.Entries.Length)));
+                return store.ApplyAsync(commit);
             },
             synced: false,
             State.Pending.Where(batch => batch.Last <= commit).Sum(static batch => batch.CountBytes())

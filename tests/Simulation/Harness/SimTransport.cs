@@ -4,6 +4,7 @@ using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
+using Diststore.Tests.Common;
 
 namespace Diststore.Simulation.Harness;
 
@@ -132,8 +133,16 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
         return (Task)method.Invoke(part, BindingFlags.DoNotWrapExceptions, binder: null, arguments, culture: null)!;
     }
 
-    private Task<T> SendAsync<T>(MethodInfo method, object?[]? arguments) =>
-        CallAsync(callee => (Task<T>)Invoke(callee, method, arguments));
+    private Task<T> SendAsync<T>(MethodInfo method, object?[]? arguments)
+    {
+        if (arguments is [ReplicateRequest { Batch: { } batch } request])
+        {
+            arguments = [request with { Batch = batch.WithPatchesOnly() }];
+            network.SentPatches += batch.Entries.Count(static entry => entry.Patch is not null);
+        }
+
+        return CallAsync(callee => (Task<T>)Invoke(callee, method, arguments));
+    }
 
     private Task<bool> SendWithoutResultAsync(MethodInfo method, object?[]? arguments) =>
         CallAsync(async callee =>

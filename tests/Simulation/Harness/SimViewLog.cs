@@ -78,7 +78,7 @@ internal sealed class SimViewLog(Pump pump, SimTime clocks, bool canLoseStores)
             static entry => entry.Key,
             StringComparer.Ordinal
         );
-        foreach (Entry entry in content.State.Pending.SelectMany(static batch => batch.WholeEntries()))
+        foreach (Entry entry in content.RestorePending())
         {
             snapshot[entry.Key] = entry;
         }

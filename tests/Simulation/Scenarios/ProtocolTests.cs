@@ -380,6 +380,7 @@ public sealed class ProtocolTests
         AssertMean(isFullRange ? 300 : 100, "watched changes", static run => run.WatchedChanges);
         AssertMean(50, "changes watched by prefix", static run => run.WatchedByPrefix);
         AssertMean(50, "pages that advanced a watcher by prefix", static run => run.SkippedPages);
+        AssertMean(20, "patches sent", static run => run.Patches);
         AssertMean(20, "absences served locally", static run => run.AbsenceHits);
         AssertMean(10, "refreshes at nodes", static run => run.NodeRefreshes);
         AssertMean(10, "refreshes at the gateway", static run => run.GatewayRefreshes);
@@ -420,6 +421,8 @@ public sealed class ProtocolTests
 
         public required int SkippedPages { get; init; }
 
+        public required int Patches { get; init; }
+
         public required int AbsenceHits { get; init; }
 
         public required int NodeRefreshes { get; init; }
@@ -450,6 +453,7 @@ public sealed class ProtocolTests
                 WatchedChanges = cluster.WatchedChanges,
                 WatchedByPrefix = cluster.WatchedByPrefix.Seen,
                 SkippedPages = cluster.WatchedByPrefix.Skipped,
+                Patches = cluster.Network.SentPatches,
                 AbsenceHits = cluster.Clients.AbsenceHits,
                 NodeRefreshes = (int)cluster.Nodes.Sum(static node => node.Refreshes),
                 GatewayRefreshes = (int)cluster.Gateway.Refreshes,

@@ -450,7 +450,14 @@ internal sealed class WitnessScenarios
     private async Task<bool> TryWriteAsync(Node node, Action? then = null)
     {
         string key = $"key-{_random.Next()}";
-        WriteResult result = await node.WriteAsync(new Write(key, new byte[100]));
+        List<Write> writes = [new(key, new byte[512])];
+        if (_acknowledged is [.., var last])
+        {
+            // The batch has a patch, whose base may be in an earlier part of the witness's log or only in a store.
+            writes.Add(new Write(last, Value: null, TimeToLive: TimeSpan.FromDays(1000), Kind: WriteKind.Touch));
+        }
+
+        WriteResult result = await node.WriteAsync(new Transaction([.. writes], Conditions: []));
         if (!result.IsAcknowledged)
         {
             return false;

@@ -37,7 +37,7 @@ public sealed class SameAsMemoryTests
             now += TimeSpan.FromSeconds(1);
             Batch batch = await NextAsync(random, model, now);
             await model.WriteAsync(batch);
-            await store.WriteAsync(batch with { Entries = [.. batch.Entries.Select(Batches.AsReceived)] });
+            await store.WriteAsync(batch.WithPatchesOnly());
             if (random.Next(20) == 0)
             {
                 await store.FoldAsync();
