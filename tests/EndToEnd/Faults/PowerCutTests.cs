@@ -114,7 +114,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         }
     }
 
-    // Within one boot, a store expects even its unsynced writes, and counts as damaged without them.
+    // Within one boot, a store also trusts the last apply in its watermark.
     private static Task DrawBootIdAsync(string file) => File.WriteAllTextAsync(file, $"{Guid.NewGuid()}\n");
 
     private static string[] WithBootId(string file) =>

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Shows that the tests with real processes and sockets find faults. Each patch here plants one in the node, behind the
+# Shows that the tests with real processes, sockets and files find faults. Each patch here plants one in the node, behind the
 # variable DISTSTORE_FAULT. Its line "Found by" names a test project, and the test that must then fail.
 #
 #   tests/EndToEnd/Mutations/run.sh [NAME...]        default: all

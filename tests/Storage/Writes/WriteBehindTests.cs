@@ -82,6 +82,19 @@ public sealed class WriteBehindTests : IDisposable
     }
 
     [Fact]
+    public async Task A_cached_long_value_is_replaced_before_its_table_is_dropped()
+    {
+        await using RocksStore store = RocksStore.Open(Options);
+        foreach (string write in (string[])["a:2000", "a:2000", "-a:2000"])
+        {
+            await store.WriteAsync(_log.Next(write));
+            await store.FoldAsync();
+
+            Assert.Equal(_log.Entries[0], await store.ReadAsync("a:2000"));
+        }
+    }
+
+    [Fact]
     public async Task An_idle_store_folds_once_and_then_writes_only_the_records_of_probes()
     {
         await using RocksStore store = RocksStore.Open(Options);
