@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using System.IO.Pipelines;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -88,7 +87,12 @@ public sealed class EntryCodecTests : IDisposable
     public void A_batch_carries_only_the_patch_of_an_entry_and_no_other_message_takes_one()
     {
         var former = new Entry("k", new byte[100_000], "text/plain", new LogPosition(1, 2));
-        Entry next = former with { Value = [.. former.Value!, 1], Version = new(1, 3), ExpiresAt = DateTimeOffset.UnixEpoch };
+        Entry next = former with
+        {
+            Value = [.. former.Value!, 1],
+            Version = new(1, 3),
+            ExpiresAt = DateTimeOffset.UnixEpoch,
+        };
         var deleted = new Entry("deleted", null, null, new LogPosition(1, 4));
         var sent = new Batch(former.Version, [LoggedEntry.Replacing(KeyState.Of(former), next), deleted], default);
 

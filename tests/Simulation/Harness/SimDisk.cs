@@ -1,6 +1,5 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Tests.Common;
 

@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Workloads;
@@ -29,7 +30,7 @@ internal sealed class SimLongValues(Pump pump, IReadOnlyList<SimNode> nodes, Sim
                 if (nodes.Where(static node => node.IsResponsive).ToList() is { Count: > 0 } candidates)
                 {
                     Task request = redis.SendOnceAsync(pump.Pick(candidates).Node!, [NextCommand()]);
-                    await Task.WhenAny(request, Task.Delay(Timeout, clock));
+                    await request.WaitAsync(Timeout, clock).IgnoreFailure();
                     await (request.IsCompleted ? request : Task.CompletedTask);
                 }
             }

@@ -1,7 +1,6 @@
 using System.Security.Cryptography;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
-using Diststore.Storage.Files;
 using Diststore.Storage.Tests.Contract;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
@@ -69,12 +68,21 @@ public sealed class PowerCutTests(ITestOutputHelper output)
     // Only RocksDB uses the call "write". Its delay makes the folds lag behind the log.
     private static string[] Trace(TempDirectory directory)
     {
-        string[] script = ["dotnet", typeof(Program).Assembly.Location, "script", directory["data"], directory["first"]];
+        string[] script =
+        [
+            "dotnet",
+            typeof(Program).Assembly.Location,
+            "script",
+            directory["data"],
+            directory["first"],
+        ];
         Programs.Run(
             "strace",
             [.. TracedDisk.Arguments, "-e", "inject=write:delay_enter=5000", "-o", directory["trace"], .. script]
         );
-        return File.ReadAllText(directory["trace"]).Replace(" <unfinished ...>\n", "", StringComparison.Ordinal).Split('\n');
+        return File.ReadAllText(directory["trace"])
+            .Replace(" <unfinished ...>\n", "", StringComparison.Ordinal)
+            .Split('\n');
     }
 
     private static async Task<Outcome> OpenAsync(Dictionary<string, byte[]> files)

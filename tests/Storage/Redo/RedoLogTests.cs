@@ -1,4 +1,3 @@
-using Diststore.Core.Model.Entries;
 using Diststore.Storage.Redo;
 using Diststore.Tests.Common;
 

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -7,7 +6,6 @@ using Diststore.Core.Model.Views;
 using Diststore.Core.Storage;
 using Diststore.Storage.Files;
 using Diststore.Storage.Redo;
-using Diststore.Storage.Rows;
 using Diststore.Storage.Tests.Contract;
 using Diststore.Tests.Common;
 

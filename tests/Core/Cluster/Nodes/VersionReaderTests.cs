@@ -1,5 +1,4 @@
 using Diststore.Cluster.Nodes;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Tests.Common;
@@ -17,7 +16,12 @@ public sealed class VersionReaderTests
         await using var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         await store.AppendAsync(1, new Batch(LogPosition.Zero, [versions[0]], default));
         await store.ApplyAsync(versions[0].Version);
-        LoggedEntry[] patches = [Patch(versions[0], versions[1]), Patch(versions[1], versions[2]), Patch(versions[0], orphan)];
+        LoggedEntry[] patches =
+        [
+            Patch(versions[0], versions[1]),
+            Patch(versions[1], versions[2]),
+            Patch(versions[0], orphan),
+        ];
         await store.AppendAsync(1, new Batch(versions[0].Version, [.. patches], default));
         Node node = new NodeBuilder(store, new FakePair()).Build();
 
