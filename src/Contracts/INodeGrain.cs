@@ -53,7 +53,7 @@ public interface INodeGrain : IGrainWithStringKey, INodeEntries
 
     /// <summary>Runs a transaction on the masters. The node forwards a cancellation to the primary.</summary>
     [Alias("Write")]
-    Task<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default);
+    Task<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken = default);
 
     /// <summary>Evaluates commands that cannot write.</summary>
     [Alias("Query")]
@@ -61,7 +61,7 @@ public interface INodeGrain : IGrainWithStringKey, INodeEntries
 
     /// <summary>
     /// Exchanges a chunk of a large command or of a long write, see <see cref="ChunkedCalls"/>. The request is a
-    /// <see cref="WriteRequest"/>, and the reply is that of <see cref="WriteAsync"/> or <see cref="QueryAsync"/>.
+    /// <see cref="CommandRequest"/>, and the reply is that of <see cref="WriteAsync"/> or <see cref="QueryAsync"/>.
     /// </summary>
     [Alias("ExchangeCommandChunk")]
     Task<Chunk> ExchangeCommandChunkAsync(Chunk chunk);

@@ -1,5 +1,6 @@
 using Diststore.Cluster.Nodes.Writes;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 
@@ -33,7 +34,7 @@ internal sealed class CallLimiters(TimeProvider time)
         new(MaxSingleReads, MaxWaitingReads, MaxReadWait, time, OnThreadPool);
 
     /// <summary>Runs a write within the limit, or refuses it as busy.</summary>
-    public Task<WriteResult> WriteAsync(WriteRequest request, Func<Task<WriteResult>> write) =>
+    public Task<WriteResult> WriteAsync(CommandRequest request, Func<Task<WriteResult>> write) =>
         _writes.RunAsync(request, write, static () =>
             new(WriteOutcome.Busy, Version: default, Node: "", WriteForwardingLimiter.RejectionMessage)
         );

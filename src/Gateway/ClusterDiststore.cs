@@ -94,7 +94,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         return await _cachedReads.ReadManyAsync(query);
     }
 
-    public ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
+    public ValueTask<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken = default)
     {
         return new(_limiters.WriteAsync(request, WriteAndCacheAsync));
 
@@ -238,6 +238,6 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     private Task<Reply<Entry?[]>> FetchSnapshotAsync(string[] keys) =>
         _router.AskAsync(Destination.Primary, node => node.Data.ReadSnapshotAsync(new MultiGetRequest(keys))).AsTask();
 
-    private Task<TResult> CallInChunksAsync<TResult>(NodeGrains node, WriteRequest request) =>
+    private Task<TResult> CallInChunksAsync<TResult>(NodeGrains node, CommandRequest request) =>
         ChunkedCalls.CallAsync<TResult>(_serializer, node.Data.ExchangeCommandChunkAsync, request);
 }

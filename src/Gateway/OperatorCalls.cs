@@ -1,5 +1,6 @@
 using Diststore.Cluster.Gateways;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
@@ -50,7 +51,7 @@ internal sealed partial class OperatorCalls(
         string? contentType,
         CancellationToken cancellationToken = default
     ) =>
-        await limiters.WriteAsync(Transaction.Of(new Write(key, value, contentType)), async () =>
+        await limiters.WriteAsync(CommandRequest.Of(Transaction.Of(new Write(key, value, contentType))), async () =>
             router.ToWriteResult(
                 await SendOnceAsync(node, grains => grains.Data.PutLocalAsync(key, value, contentType))
             )

@@ -9,11 +9,11 @@ namespace Diststore.Grains;
 /// <summary>
 /// Checks the requests of gateways. A gateway has checked its clients' requests already, but a node does not trust that
 /// check. For instance, a key with a NUL character could address a system key, and a malformed transaction would crash
-/// the primary. Without an engine, all commands are invalid.
+/// the primary. Without an engine, only transactions are valid.
 /// </summary>
 internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
 {
-    private const int MaxContentTypeLength = 255;
+    
     private const int FingerprintBytes = 32; // a SHA-256
     private const int MaxGatewayNameLength = 255;
     private const int MaxStatusCharacters = 16 * 1024;
@@ -77,9 +77,9 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     /// Returns a refusal if a checked request is too large for this node, and otherwise null. This is no exception,
     /// because a gateway with a higher limit would then avoid this node.
     /// </summary>
-    public WriteResult? RefusalIfTooLarge(WriteRequest request, string node)
+    public WriteResult? RefusalIfTooLarge(CommandRequest request, string node)
     {
-        bool isTooLarge = request.ListTransactions() is [var transaction]
+        bool isTooLarge = request.Pipelines is [[Transaction transaction]]
             ? transaction.Operations.Any(write => write.Value?.Length > maxValueBytes)
                 || transaction.Conditions.Any(condition => condition.Value?.Length > maxValueBytes)
             : request.SizeBytes > maxValueBytes + (SizeFactor * MaxArgumentBytes(request));
@@ -93,26 +93,15 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
             : null;
     }
 
-    private static int MaxArgumentBytes(WriteRequest request) =>
-        request is CommandRequest { IsLarge: true } ? Command.MaxLargeBytes : Command.MaxBytes;
-
-    private static void CheckContentType(string? contentType)
-    {
-        bool hasUnprintableCharacter = contentType.AsSpan().ContainsAnyExceptInRange(' ', '~');
-        if (contentType?.Length > MaxContentTypeLength || hasUnprintableCharacter)
-        {
-            throw new ArgumentException(
-                $"the media type takes at most {MaxContentTypeLength} printable ASCII characters"
-            );
-        }
-    }
+    private static int MaxArgumentBytes(CommandRequest request) =>
+        request.IsLarge ? Command.MaxLargeBytes : Command.MaxBytes;
 
     /// <summary>
-    /// Checks a write, and returns it. Lowers <see cref="WriteRequest.MaxBytes"/> to this node's limit for values if
+    /// Checks a write, and returns it. Lowers <see cref="CommandRequest.MaxBytes"/> to this node's limit for values if
     /// necessary. The primary then enforces that limit on the values that the write produces.
     /// </summary>
     /// <exception cref="ArgumentException">The write is invalid.</exception>
-    public WriteRequest Check(WriteRequest request)
+    public CommandRequest Check(CommandRequest request)
     {
         if (
             !IsValidIdempotencyToken(request.IdempotencyToken)
@@ -122,14 +111,7 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
             throw new ArgumentException("the idempotency token is not valid");
         }
 
-        Transaction[] transactions = request.ListTransactions();
-        Array.ForEach(transactions, CheckTransaction);
-        if (transactions.Length > 1 && transactions.Sum(TransactionGroup.ShareOf) > Write.LargeWriteBytes)
-        {
-            throw new ArgumentException("the group of transactions is too large");
-        }
-
-        if (request is CommandRequest commands && !IsValid(commands))
+        if (!IsValid(request))
         {
             throw new ArgumentException("the commands are not valid");
         }
@@ -140,21 +122,10 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     /// <summary>Checks a request like a write, and that it has only queries.</summary>
     public CommandRequest CheckQuery(CommandRequest request)
     {
-        request = (CommandRequest)Check(request);
+        request = Check(request);
         return request.Commands.All(static command => command.IsQuery)
             ? request
             : throw new ArgumentException("a command of the query can write");
-    }
-
-    private static void CheckTransaction(Transaction transaction)
-    {
-        CheckCounts(transaction);
-        Array.ForEach(transaction.Conditions, CheckCondition);
-        Array.ForEach(transaction.Operations, CheckOperation);
-        if (HasDuplicateKeys(transaction.Operations))
-        {
-            throw new ArgumentException("the transaction has two operations for one key");
-        }
     }
 
     // The statistics are later written as JSON, which has no infinity and no NaN.
@@ -168,84 +139,34 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         return numbers.All(double.IsFinite) && stats.Keys.All(static key => double.IsFinite(key.Requests));
     }
 
-    private static void CheckCounts(Transaction transaction)
-    {
-        int operations = transaction.Operations.Length;
-        if (operations > Transaction.MaxOperations)
-        {
-            throw new ArgumentException(
-                $"the transaction has {operations} operations, more than the limit of {Transaction.MaxOperations}"
-            );
-        }
-
-        int conditions = transaction.Conditions.Length;
-        if (conditions > Transaction.MaxConditions)
-        {
-            throw new ArgumentException(
-                $"the transaction has {conditions} conditions, more than the limit of {Transaction.MaxConditions}"
-            );
-        }
-
-        if (transaction.IsSingleKey && operations != 1)
-        {
-            throw new ArgumentException($"a write of a single key has one operation, not {operations}");
-        }
-    }
-
-    private static void CheckCondition(KeyCondition condition)
-    {
-        Check(condition.Key);
-        if (condition.Condition is null)
-        {
-            throw new ArgumentException("a condition is missing");
-        }
-
-        CheckVersions(condition.Condition);
-    }
-
-    private static void CheckOperation(Write operation)
-    {
-        Check(operation.Key);
-        CheckContentType(operation.ContentType);
-        CheckVersions(operation.Condition);
-        if (operation.TimeToLive < TimeSpan.Zero || operation.TimeToLive > Write.MaxTimeToLive)
-        {
-            throw new ArgumentException($"the time to live takes 0 to {Write.MaxTimeToLive.TotalDays} days");
-        }
-    }
-
-    private static void CheckVersions(Condition? condition)
-    {
-        if (condition?.IfMatch is { Versions: null } || condition?.IfNoneMatch is { Versions: null })
-        {
-            throw new ArgumentException("a condition has no versions");
-        }
-    }
-
-    // Most transactions have one operation. The check of Length avoids allocating a set for those.
-    private static bool HasDuplicateKeys(Write[] operations) =>
-        operations.Length > 1 && operations.DistinctBy(static operation => operation.Key).Count() < operations.Length;
-
-    // The engine checks the commands first, because the properties of a malformed command throw.
+    // The commands are checked first, because the properties of a malformed command throw.
     private bool IsValid(CommandRequest request)
     {
-        bool hasEmptyPipeline = request.Pipelines.Any(static pipeline => pipeline is null or []);
-        if (hasEmptyPipeline || engine is null || !request.Commands.All(engine.IsValid))
+        if (!Array.TrueForAll(request.Pipelines, IsValid))
         {
             return false;
         }
 
         Check([.. request.ListKeys()], request.IsLarge ? Command.MaxLargeKeys : Command.MaxKeys);
         string[] confirmed = request.Confirmed ?? [];
-        return request.IdempotencyToken is not { IsShortLived: false }
-            && request is { IsLarge: false } or { Pipelines: [[_]] }
+        bool isTokenAllowed = request.IdempotencyToken switch
+        {
+            { Fingerprint: not null } => request.Pipelines is [[Transaction]],
+            var random => random is not { IsShortLived: false },
+        };
+        return isTokenAllowed && request is { IsLarge: false } or { Pipelines: [[_]] }
             && request.ExpectedCost >= TimeSpan.Zero
             && request.ExpectedCost <= MaxExpectedCost
             && confirmed.Length <= Command.MaxKeys
             && confirmed.All(SystemKeys.IsWellFormedIdempotencyRecord);
     }
 
+    private bool IsValid(Command[]? pipeline) =>
+        pipeline is [Transaction transaction]
+            ? transaction.IsWellFormed
+            : pipeline is [_, ..] && engine is not null && Array.TrueForAll(pipeline, engine.IsValid);
+
     private static bool IsValidIdempotencyToken(IdempotencyToken? token) =>
         token is null
-        || (SystemKeys.IsWellFormedIdempotencyRecord(token.Key) && token.Fingerprint is { Length: FingerprintBytes });
+        || (SystemKeys.IsWellFormedIdempotencyRecord(token.Key) && token.Fingerprint is null or { Length: FingerprintBytes });
 }

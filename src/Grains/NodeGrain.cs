@@ -53,7 +53,7 @@ internal sealed class NodeGrain(Node node, GatewayRequests gatewayRequests, Seri
         return node.EnsureServing().ReadSnapshotAsync(query);
     }
 
-    public async Task<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken)
+    public async Task<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken)
     {
         request = gatewayRequests.Check(request);
         WriteResult result = gatewayRequests.RefusalIfTooLarge(request, node.Name)
@@ -80,8 +80,8 @@ internal sealed class NodeGrain(Node node, GatewayRequests gatewayRequests, Seri
     public Task<Chunk> ExchangeCommandChunkAsync(Chunk chunk) =>
         _chunks.ExchangeAsync(chunk, async request => request switch
             {
-                CommandRequest { IdempotencyToken: null } query => await QueryAsync(query),
-                _ => await WriteAsync((WriteRequest)request, CancellationToken.None),
+                CommandRequest { IdempotencyToken: null, IsLarge: true } query => await QueryAsync(query),
+                _ => await WriteAsync((CommandRequest)request, CancellationToken.None),
             });
 
     public Task<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
@@ -95,7 +95,7 @@ internal sealed class NodeGrain(Node node, GatewayRequests gatewayRequests, Seri
     public async Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType)
     {
         ArgumentNullException.ThrowIfNull(value);
-        WriteRequest put = gatewayRequests.Check(Transaction.Of(new Write(key, value, contentType)));
+        CommandRequest put = gatewayRequests.Check(CommandRequest.Of(Transaction.Of(new Write(key, value, contentType))));
         return gatewayRequests.RefusalIfTooLarge(put, node.Name)
             ?? await node.Calls.Entries.PutLocalAsync(key, value, contentType);
     }

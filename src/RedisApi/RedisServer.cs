@@ -73,7 +73,7 @@ public static class RedisServer
 
         // The HTTP API waits with the Redis ports, so that a process probes an outage once.
         builder.Services.AddSingleton<ClusterCalls>(static all => all.GetRequiredService<RedisServices>().Cluster);
-        builder.Services.AddSingleton(static all => all.GetRequiredService<RedisServices>().Writes.Calls);
+        builder.Services.AddSingleton(static all => all.GetRequiredService<RedisServices>().Writes);
         builder.Services.TryAddSingleton<CommandReporter>();
         builder.Services.TryAddSingleton<RedisInstruments>();
         builder.Services.TryAddSingleton<StallMonitor>();

@@ -126,7 +126,7 @@ public sealed class ForgedCommandTests
             allowsFlush: true,
             store: node => new SlowStore(node)
             {
-                OnWrite = async request => Carry(await node.WriteAsync(_requests.Check(Carry<WriteRequest>(request)))),
+                OnWrite = async request => Carry(await node.WriteAsync(_requests.Check(Carry<CommandRequest>(request)))),
                 OnQuery = async request => Carry(await node.QueryAsync(_requests.CheckQuery(Carry(request)))),
             }
         );

@@ -68,12 +68,10 @@ public sealed class MessageTextTests : IDisposable
                 IncludesLocalOnlyHolders: true
             ),
             new ChangedKey(text, new LogPosition(1, 2)),
-            new ForwardedWrite(4, Transaction.Of(new Write(text, null))),
+            new ForwardedWrite(4, new Write(text, null).AsRequest(new IdempotencyToken(text, [1]))),
             new Transaction(
                 [new Write(text, null, Kind: WriteKind.Add, Increment: 3)],
-                [new KeyCondition(text, Condition.Absent)],
-                IdempotencyToken: new IdempotencyToken(text, [1])
-            ),
+                [new KeyCondition(text, Condition.Absent)]),
         ];
 
     private byte[] Serialized(object[] sent)

@@ -148,5 +148,5 @@ public sealed class UnknownCommandTests : IAsyncLifetime
             };
     }
 
-    private CommandRequest Forge(WriteRequest request) => Change((CommandRequest)request, _forge);
+    private CommandRequest Forge(CommandRequest request) => Change((CommandRequest)request, _forge);
 }

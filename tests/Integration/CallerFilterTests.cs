@@ -99,7 +99,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
             () => peer.AnnounceAsync(view with { Epoch = long.MaxValue }),
             () => peer.PingAsync(write: true),
             () => nodes.Client.GetGrain<IRelayGrain>($"{name}>{name}").GetKeysAsync(null),
-            () => peer.WriteAsync(new ForwardedWrite(view.Epoch, new Transaction([new Write("key", [2])], []))),
+            () => peer.WriteAsync(new ForwardedWrite(view.Epoch, new Write("key", [2]).AsRequest())),
             () => nodes.Client.GetGrain<IManagementGrain>(0).GetHosts(),
             () => nodes.Client.GetGrain<IManagementGrain>(0).ForceActivationCollection(TimeSpan.Zero),
         ];
@@ -128,44 +128,39 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
                     [command],
                 ])
             );
+        Task WriteAsync(Write write, IdempotencyToken? token = null) => node.WriteAsync(write.AsRequest(token));
         await RunAsync(get);
         Func<Task>[] invalid =
         [
             () => node.GetAsync(SystemKeys.IdempotencyExpiredThrough, default),
             () => node.FindManyLocallyAsync(["key", "\0"]),
-            () => node.WriteAsync(Transaction.Of(new Write(SystemKeys.IdempotencyExpiredThrough, [1]))),
-            () => node.WriteAsync(new Transaction(tooMany, [])),
-            () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("other", []))),
+            () => WriteAsync(new Write(SystemKeys.IdempotencyExpiredThrough, [1])),
+            () => RunAsync(new Transaction(tooMany, [])),
+            () => WriteAsync(new Write("key", [1]), new IdempotencyToken("other", [])),
             () => node.PutLocalAsync("\0", [1], null),
             // These would end the primary if it evaluated them.
-            () => node.WriteAsync(new Transaction([], [], IsSingleKey: true)),
-            () => node.WriteAsync(Transaction.Of(new Write("key", [1], TimeToLive: TimeSpan.MaxValue))),
-            () => node.WriteAsync(new Transaction([], [new KeyCondition("key", null!)])),
+            () => RunAsync(new Transaction([], [], IsSingleKey: true)),
+            () => WriteAsync(new Write("key", [1], TimeToLive: TimeSpan.MaxValue)),
+            () => RunAsync(new Transaction([], [new KeyCondition("key", null!)])),
             () =>
-                node.WriteAsync(
-                    Transaction.Of(
+                WriteAsync(
                         new Write("key", [1], Condition: new Condition(new VersionMatch(false, null!), null))
-                    )
-                ),
+                    ),
             () =>
-                node.WriteAsync(
-                    Transaction.Of(
+                WriteAsync(
                         new Write("key", [1]),
                         new IdempotencyToken(SystemKeys.IdempotencyRecord(new byte[32]), null!)
-                    )
-                ),
+                    ),
             () =>
-                node.WriteAsync(
-                    Transaction.Of(
+                WriteAsync(
                         new Write("key", [1]),
                         new IdempotencyToken("\0r" + new string('x', 64), new byte[32], TimeSpan.FromSeconds(1))
-                    )
-                ),
-            () => node.WriteAsync(new Transaction([new Write("key", [1]), new Write("key", [2])], [])),
-            () => node.WriteAsync(Transaction.Of(new Write("key", [1], "text/plain\r\nx: y"))),
+                    ),
+            () => RunAsync(new Transaction([new Write("key", [1]), new Write("key", [2])], [])),
+            () => WriteAsync(new Write("key", [1], "text/plain\r\nx: y")),
             () => node.WriteAsync(new CommandRequest([], Confirmed: ["key"])),
             () => node.PutLocalAsync("key", null!, null),
-            () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("\0r00", new byte[32]))),
+            () => WriteAsync(new Write("key", [1]), new IdempotencyToken("\0r00", new byte[32])),
             () => RunAsync(new ResumeTask(TaskKind.DropTree, "1")),
             () => RunAsync(new DeletePage(new([SystemKeys.IdempotencyExpiredThrough], SparedKeys.None), Limit: 1)),
             () => RunAsync(get with { Flags = default }),

@@ -44,7 +44,7 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
         await nodes.TwoMastersAsync();
         using var clientGone = new CancellationTokenSource();
         INodeGrain other = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[1].Name);
-        Task<WriteResult> write = other.WriteAsync(Transaction.Of(new Write("key", [1])), clientGone.Token);
+        Task<WriteResult> write = other.WriteAsync(new Write("key", [1]).AsRequest(), clientGone.Token);
         await arrived.Task;
 
         await clientGone.CancelAsync();
@@ -66,15 +66,15 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
                 TimeSpan.FromSeconds(30)
             );
             INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name); // gateways make the same call
-            Transaction write = Transaction.Of(new Write(node.Name, [1]), token);
-            write = (Transaction)write.WithPosition((await grain.WriteAsync(write)).Committed);
+            CommandRequest write = new Write(node.Name, [1]).AsRequest(token);
+            write = write.WithPosition((await grain.WriteAsync(write)).Committed);
             Assert.Equal(
                 (WriteOutcome.Created, false),
-                await grain.WriteAsync(write) is var first ? (first.Outcome, first.IsReplay) : default
+                (await grain.WriteAsync(write)).OfTransaction() is var first ? (first.Outcome, first.IsReplay) : default
             );
             Assert.Equal(
                 (WriteOutcome.Created, true),
-                await grain.WriteAsync(write) is var again ? (again.Outcome, again.IsReplay) : default
+                (await grain.WriteAsync(write)).OfTransaction() is var again ? (again.Outcome, again.IsReplay) : default
             );
         }
 
@@ -112,7 +112,7 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
         Task RecordAsync(IIncomingGrainCallContext call)
         {
             object? argument = call.Request.GetArgumentCount() > 0 ? call.Request.GetArgument(0) : null;
-            WriteRequest? write = argument is ForwardedWrite forwarded ? forwarded.Request : argument as WriteRequest;
+            CommandRequest? write = argument is ForwardedWrite forwarded ? forwarded.Request : argument as CommandRequest;
             if (write is not null)
             {
                 unchunkedSizes.Add(write.SizeBytes);
@@ -134,7 +134,7 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
         Assert.Equal(413, (await gateway.PutAsync("/v1/kv/key", value)).Status);
         Assert.Equal(201, (await gateway.PutAsync("/v1/kv/key", value[1..])).Status);
         Assert.Equal(WriteOutcome.TooLarge, (await node.PutLocalAsync("key", value, contentType: null)).Outcome);
-        var comparison = new Transaction([], [KeyCondition.HasValue("key", value)]);
+        var comparison = CommandRequest.Of(new Transaction([], [KeyCondition.HasValue("key", value)]));
         Assert.Equal(WriteOutcome.TooLarge, (await node.WriteAsync(comparison)).Outcome);
 
         byte[][] arguments = ["hmget"u8.ToArray(), "key"u8.ToArray(), .. Enumerable.Repeat(value, 9)];

@@ -201,7 +201,7 @@ public sealed class BatchTests : IDisposable
         Fill("list");
         string mediaType = KnownHeaders.MediaTypeOf(_entries["list"].Format);
 
-        Evaluate(Transaction.Of(new Write("forged", [], mediaType)), Transaction.Of(new Write("list", [1])));
+        Evaluate(new Write("forged", [], mediaType).AsRequest(), new Write("list", [1]).AsRequest());
         RunDeferredTasks();
 
         Assert.Equal("+string", Ask("TYPE forged"));
@@ -500,7 +500,7 @@ public sealed class BatchTests : IDisposable
             Fail = null!,
         };
 
-    private WaitingWrite[] Evaluate(params WriteRequest[] requests)
+    private WaitingWrite[] Evaluate(params CommandRequest[] requests)
     {
         WaitingWrite[] writes = Array.ConvertAll(requests, static request => new WaitingWrite(request));
         Dictionary<string, KeyState> states = writes
@@ -517,13 +517,7 @@ public sealed class BatchTests : IDisposable
             FirstPosition = new LogPosition(1, _logEnd.Sequence + 1),
         };
         var builder = new BatchBuilder(keys, _logEnd, _usage);
-        foreach (WaitingWrite write in writes.Where(static write => write.Request is Transaction))
-        {
-            write.Evaluation = builder.Evaluate(write);
-        }
-
-        List<WaitingWrite> pipelines = [.. writes.Where(static write => write.Evaluation is null)];
-        builder.Evaluate(pipelines, new PipelineEvaluator(keys, NewContext(), hasTimeLimit: true));
+        builder.Evaluate([.. writes], new PipelineEvaluator(keys, NewContext(), hasTimeLimit: true));
         _batch = [.. builder.ToBatch()?.WholeEntries() ?? []];
         _messages = [.. keys.Messages];
         foreach (Entry entry in _batch)

@@ -1,4 +1,5 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
@@ -210,34 +211,16 @@ internal sealed class LocalCache
     /// value, it caches that value. <paramref name="elapsed"/> is the time since the request was sent, and is
     /// subtracted from each time to live.
     /// </summary>
-    public void OnWritten(WriteRequest request, in WriteResult result, TimeSpan elapsed)
+    public void OnWritten(CommandRequest request, in WriteResult result, TimeSpan elapsed)
     {
-        if (request is TransactionGroup group)
+        PipelineResult[] pipelines = result.Pipelines ?? [];
+        for (int i = 0; i < pipelines.Length; i++)
         {
-            for (int i = 0; result.OfTransaction(i) is { } own; i++)
+            if (request.Pipelines[i] is [Transaction transaction])
             {
-                OnWritten(group.Transactions[i], own, elapsed);
+                OnWritten(transaction, result.OfTransaction(i), elapsed);
             }
-
-            return;
-        }
-
-        if (result is { Outcome: WriteOutcome.ConditionFailed, Committed: { } committed })
-        {
-            lock (_lock)
-            {
-                request.ListKeys().ForEach(key => _admission.OnConditionFailed(key, committed));
-            }
-        }
-
-        if (!result.IsAcknowledged)
-        {
-            return;
-        }
-
-        if (request is not Transaction transaction)
-        {
-            if (Array.Exists(result.Pipelines!, static pipeline => pipeline.HasManyKeys))
+            else if (pipelines[i].HasManyKeys)
             {
                 lock (_lock)
                 {
@@ -246,11 +229,25 @@ internal sealed class LocalCache
                 }
             }
 
-            foreach (KeyVersion newest in result.Pipelines!.SelectMany(static pipeline => pipeline.Versions))
+            foreach (KeyVersion newest in pipelines[i].Versions)
             {
                 OnChanged(new ChangedKey(newest.Key, newest.Version));
             }
+        }
+    }
 
+    private void OnWritten(Transaction transaction, in WriteResult result, TimeSpan elapsed)
+    {
+        if (result is { Outcome: WriteOutcome.ConditionFailed, Committed: { } committed })
+        {
+            lock (_lock)
+            {
+                Array.ForEach(transaction.AllKeys, key => _admission.OnConditionFailed(key, committed));
+            }
+        }
+
+        if (!result.IsAcknowledged)
+        {
             return;
         }
 

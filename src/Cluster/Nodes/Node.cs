@@ -316,7 +316,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     ) => _reads.GetAsync(key, options, cancellationToken);
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
+    public ValueTask<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken = default)
     {
         var whenStopped = new WriteResult(
             WriteOutcome.Unavailable,

@@ -50,7 +50,7 @@ internal sealed class PrimaryClient(
         return reply.From(context.Name);
 
         async Task<Reply<T>> RepeatAsync() =>
-            await locator.CallPrimaryAsync<Reply<T>>(TryOnceAsync, writer: null, minEpoch, cancellationToken)
+            await locator.CallPrimaryAsync<Reply<T>>(TryOnceAsync, minEpoch, cancellationToken)
             ?? Refusal.Unavailable(observer.LatestAvailability.NoAnswerReason);
 
         async Task<PrimaryAttempt<Reply<T>>> TryOnceAsync(MasterView view)

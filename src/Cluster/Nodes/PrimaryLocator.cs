@@ -50,12 +50,11 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views, Fai
     /// <see cref="Timeout"/>.
     /// </summary>
     /// <param name="call">Calls the primary of the given view.</param>
-    /// <param name="writer">For a write, the node that received it. A first election prefers that node.</param>
+    
     /// <param name="minEpoch">If the known view has a lower epoch, the registry's view is read first.</param>
     /// <param name="cancellationToken">Stops further attempts.</param>
     public async Task<T?> CallPrimaryAsync<T>(
         Func<MasterView, Task<PrimaryAttempt<T>>> call,
-        string? writer = null,
         long minEpoch = 0,
         CancellationToken cancellationToken = default
     )
@@ -64,7 +63,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views, Fai
         long started = context.Timestamp;
         do
         {
-            MasterView? view = await FindViewAsync(writer, minEpoch);
+            MasterView? view = await FindViewAsync(writer: null, minEpoch);
             if (view is not null && !cancellationToken.IsCancellationRequested)
             {
                 PrimaryAttempt<T> attempt = await call(view);

@@ -39,7 +39,7 @@ public interface IDiststore
     /// writes. After a cancellation, the primary drops the request unless it has evaluated the request already. A
     /// cancelled call also returns a result, which tells the outcome.
     /// </summary>
-    ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default);
+    ValueTask<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken = default);
 
     /// <summary>
     /// Evaluates commands that cannot write, on one state of the primary. Linearizable, and delays no write.
@@ -67,13 +67,3 @@ public interface IDiststore
     );
 }
 
-/// <summary>Extensions of <see cref="IDiststore"/>.</summary>
-public static class DiststoreExtensions
-{
-    /// <summary>Writes one key. Returns when every in-sync master has persisted the write.</summary>
-    public static ValueTask<WriteResult> WriteAsync(
-        this IDiststore diststore,
-        Write write,
-        CancellationToken cancellationToken = default
-    ) => diststore.WriteAsync(Transaction.Of(write), cancellationToken);
-}

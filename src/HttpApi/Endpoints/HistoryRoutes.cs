@@ -11,7 +11,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.HttpApi.Endpoints;
 
 /// <summary><c>/v1/history</c>: shows the former states of keys, and forgets them.</summary>
-internal sealed class HistoryRoutes(RedisRoutes queries, WriteCalls writes)
+internal sealed class HistoryRoutes(RedisRoutes queries, WriteSender writes)
 {
     private const int DefaultLimit = 100;
 
@@ -63,7 +63,7 @@ internal sealed class HistoryRoutes(RedisRoutes queries, WriteCalls writes)
             return;
         }
 
-        RequestWait wait = writes.BeginWrite(context.GetClient());
+        RequestWait wait = writes.Calls.BeginWrite(context.GetClient());
         WriteResult result = await writes.RunAsync(new ForgetHistory(key), wait, context.RequestAborted);
         await ResponseWriter.WriteAsync(context, result, requestedNode: null, static (context, _) =>
             Results.NoContent().ExecuteAsync(context)

@@ -144,8 +144,7 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
     private async Task WriteAsync(HttpContext context, Write write, string? idempotencyKey)
     {
         IdempotencyToken? idempotencyToken = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write);
-        Transaction transaction = Transaction.Of(write, idempotencyToken) with { MaxBytes = options.MaxValueBytes };
-        WriteResult result = await writer.WriteAsync(context, transaction);
+        WriteResult result = await writer.WriteAsync(context, Transaction.Of(write), idempotencyToken);
         await ResponseWriter.WriteAsync(context, result, requestedNode: null, WriteSuccessAsync);
     }
 

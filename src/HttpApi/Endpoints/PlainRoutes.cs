@@ -224,7 +224,7 @@ internal sealed class PlainRoutes(
         else
         {
             IdempotencyToken? idempotencyToken = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write);
-            result = await writer.WriteAsync(context, Transaction.Of(write, idempotencyToken));
+            result = await writer.WriteAsync(context, Transaction.Of(write), idempotencyToken);
         }
 
         await ResponseWriter.WriteAsync(context, result, node, WriteStoredAsync);

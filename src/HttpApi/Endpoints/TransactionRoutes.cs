@@ -44,12 +44,8 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
             return;
         }
 
-        transaction = transaction with
-        {
-            IdempotencyToken = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, body),
-            MaxBytes = options.MaxValueBytes,
-        };
-        WriteResult result = await writer.WriteAsync(context, transaction);
+        IdempotencyToken? token = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, body);
+        WriteResult result = await writer.WriteAsync(context, transaction, token);
         await RespondAsync(context, transaction.Operations, result);
     }
 

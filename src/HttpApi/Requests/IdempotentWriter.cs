@@ -13,17 +13,13 @@ internal sealed class IdempotentWriter(TransactionSender sender)
     /// Sends the write until it has an outcome. A client that sends <c>Idempotency-Position</c> repeats the write
     /// itself, so it gets one attempt.
     /// </summary>
-    public Task<WriteResult> WriteAsync(HttpContext context, Transaction write)
+    public Task<WriteResult> WriteAsync(HttpContext context, Transaction write, IdempotencyToken? token)
     {
         IHeaderDictionary headers = context.Request.Headers;
-        bool hasKey = write.IdempotencyToken is not null;
-        if (hasKey)
+        if (token is not null)
         {
-            write = (Transaction)write.WithPosition(IdempotencyKeys.ReadPosition(headers));
-            if (headers[KnownHeaders.IdempotencyRepeat] == KnownHeaders.True)
-            {
-                write = (Transaction)write.As(Attempt.Repeat);
-            }
+            bool isRepeat = headers[KnownHeaders.IdempotencyRepeat] == KnownHeaders.True;
+            token = token with { Position = IdempotencyKeys.ReadPosition(headers), Attempt = isRepeat ? Attempt.Repeat : Attempt.First };
         }
 
         if (TokenPrincipal.NameOf(context) is { } writer)
@@ -31,7 +27,7 @@ internal sealed class IdempotentWriter(TransactionSender sender)
             write = write with { Writer = writer };
         }
 
-        bool isRepeatedByClient = hasKey && headers.ContainsKey(KnownHeaders.IdempotencyPosition);
-        return sender.SendAsync(write, context.GetClientGroup(), context.RequestAborted, isRepeatedByClient);
+        bool isRepeatedByClient = token is not null && headers.ContainsKey(KnownHeaders.IdempotencyPosition);
+        return sender.SendAsync(write, context.GetClientGroup(), context.RequestAborted, token, isRepeatedByClient);
     }
 }

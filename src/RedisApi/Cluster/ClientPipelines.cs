@@ -1,4 +1,5 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
@@ -33,6 +34,7 @@ internal sealed class ClientPipelines(
     RedisCalls cluster,
     WriteSender writes,
     QuerySender queries,
+    Random random,
     IPipelineClient client
 ) : IWaitingClient
 {
@@ -52,6 +54,7 @@ internal sealed class ClientPipelines(
     private volatile Task<PipelineOutcome>? _writing; // the write under way
     private volatile Task _fencing = Task.CompletedTask; // of the last write that has ended in doubt
     private long _lastWriteBegan; // a timestamp; volatile
+    private Func<Task>? _groupWrites;
     private TimeSpan _writeCost;
     private int _abortsInARow;
     private Guid? _reservationId; // set while the transactions of this connection starve
@@ -109,7 +112,7 @@ internal sealed class ClientPipelines(
 
     /// <summary>
     /// Sends one command. If it exceeds a limit, sends it again as a large command. While another large command runs,
-    /// the outcome is empty, and the caller tries again.
+    /// the outcome <see cref="PipelineOutcome.IsPostponed"/>.
     /// </summary>
     /// <param name="command">The command.</param>
     /// <param name="wait">The wait of both attempts; null to begin one for each.</param>
@@ -139,7 +142,7 @@ internal sealed class ClientPipelines(
         do
         {
             outcome = await SendWithLargeRetryAsync(command, wait);
-        } while (outcome is { Result: null, Failure: null }); // the end of the wait is a failure
+        } while (outcome.IsPostponed); // the end of the wait is another failure
 
         PipelineResult result = outcome.Result ?? throw outcome.Failure!.ToException();
         CommandContext.RequireNoError(Errors.TextOf(result.Results[0]));
@@ -248,7 +251,7 @@ internal sealed class ClientPipelines(
         }
         else
         {
-            _reservationId ??= writes.NewReservationId();
+            _reservationId ??= RandomIds.Create(random);
         }
     }
 
@@ -264,14 +267,9 @@ internal sealed class ClientPipelines(
 
         Guid? reservationId =
             _reservationId is not null && Array.Exists(pipeline, IsWatchedExec) ? _reservationId : null;
-        return await writes.SendAsync(
-            pipeline,
-            wait,
-            isLarge ? default : _writeCost,
-            isLarge,
-            reservationId,
-            GroupWrites
-        );
+        _groupWrites ??= GroupWrites;
+        var options = new SendOptions(isLarge ? default : _writeCost, isLarge, reservationId, _groupWrites);
+        return await cluster.WithReceiversAsync(PipelineOutcome.Of(await writes.SendAsync(pipeline, wait, options)), wait);
     }
 
     // Once this connection is among the group's closed ones, it must not wait for them, because it would never end.

@@ -91,7 +91,7 @@ internal sealed class PopAcknowledger
         for (int left = waiting.Count; left > 0; )
         {
             Command[] pipeline = [.. waiting.Take(Math.Min(left, MaxPerPipeline))];
-            PipelineOutcome outcome = await _sender.SendAsync(pipeline, _sender.Calls.BeginWrite(client: null));
+            var outcome = PipelineOutcome.Of(await _sender.SendAsync(pipeline, _sender.Calls.BeginWrite(client: null)));
             if (outcome.Result is { } result)
             {
                 Array.ForEach(result.Results, reply => waiting.TryDequeue(out _));

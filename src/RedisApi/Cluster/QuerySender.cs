@@ -16,7 +16,7 @@ internal sealed class QuerySender
 
     private readonly RedisCalls _cluster;
     private readonly int _maxValueBytes;
-    private readonly RequestCoalescer<Command[], RequestOutcome> _coalescer;
+    private readonly RequestCoalescer<Reply<PipelineResult[]>> _coalescer;
     private readonly ConcurrencyLimiter _slow;
     private readonly ConcurrencyLimiter _large;
 
@@ -36,29 +36,24 @@ internal sealed class QuerySender
     {
         while (await wait.BeginAttemptAsync())
         {
-            RequestOutcome outcome = await _coalescer.SendAsync(
-                pipeline,
-                Command.SizeOf(pipeline),
-                wait,
-                out int index
-            );
-            PipelineResult? result = outcome.Results.ElementAtOrDefault(index);
+            Reply<PipelineResult[]> reply = await _coalescer.SendAsync(pipeline, Command.SizeOf(pipeline), wait, out int index);
+            PipelineResult? result = reply.Value is { } all && index < all.Length ? all[index] : null;
             if (result is { Results: [] })
             {
                 var slow = new CommandRequest([pipeline], ExpectedCost: CommandLimits.Normal.Time);
                 return await SendInTurnAsync(_slow, slow, wait);
             }
 
-            if (result is not null || outcome.Failure is not null)
-            {
-                return new PipelineOutcome(result, outcome.Failure);
+            if (result is not null || reply.Refusal?.Code == RefusalCode.TooLarge)
+ {
+ return OutcomeOf(result, reply.Refusal);
             }
 
             // Repeat this pipeline alone, because another one in the request may have caused the refusal: for example
             // by reading an expired key whose tombstone cannot be written now.
-            if (outcome.Refusal is not null)
-            {
-                wait.OnFailed(outcome.Refusal);
+            if (reply.IsRefused)
+ {
+ wait.OnFailed(reply.Refusal.Text);
                 return await RepeatAsync(new([pipeline], ExpectedCost: CommandRequest.MinCostAlone), wait);
             }
         }
@@ -92,31 +87,26 @@ internal sealed class QuerySender
     {
         while (await wait.BeginAttemptAsync())
         {
-            RequestOutcome outcome = await SendRequestAsync(request, new WaitingClients(wait));
-            if (outcome.Refusal is null)
+            Reply<PipelineResult[]> reply = await SendRequestAsync(request, new WaitingClients(wait));
+            if (!reply.IsRefused || reply.Refusal.Code == RefusalCode.TooLarge)
             {
-                return new PipelineOutcome(outcome.Results.FirstOrDefault(), outcome.Failure);
+                return OutcomeOf(reply.Value?[0], reply.Refusal);
             }
 
-            wait.OnFailed(outcome.Refusal, request.IsLarge);
+            wait.OnFailed(reply.Refusal.Text, request.IsLarge);
         }
 
         return PipelineOutcome.NotDone(wait);
     }
 
-    private async Task<RequestOutcome> SendRequestAsync(CommandRequest request, WaitingClients clients)
+    private static PipelineOutcome OutcomeOf(PipelineResult? result, Refusal? refusal) =>
+        new(result, refusal is null ? null : new Failure($"ERR {refusal.Text}"));
+
+    private Task<Reply<PipelineResult[]>> SendRequestAsync(CommandRequest request, WaitingClients clients)
     {
         request = request with { MaxBytes = _maxValueBytes, NeedsKeyReports = _cluster.NeedsKeyReports };
         RequestWait wait = _cluster.BeginRead(clients);
         wait.IsUnlimited = request.IsLarge;
-        return await wait.ResultOfAsync(_cluster.Store.QueryAsync(request), Unanswered) switch
-        {
-            { Value: { } results } => new RequestOutcome(results),
-            { Refusal: { Code: RefusalCode.TooLarge } refusal } => new RequestOutcome(
-                Results: [],
-                new Failure($"ERR {refusal.Text}")
-            ),
-            var refused => RequestOutcome.Refused(refused.Refusal!.Text),
-        };
+        return wait.ResultOfAsync(_cluster.Store.QueryAsync(request), Unanswered).AsTask();
     }
 }

@@ -3,6 +3,7 @@ using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
+using Diststore.Redis.Resp;
 using Diststore.Server.Calls;
 using Microsoft.Extensions.Logging;
 
@@ -18,18 +19,11 @@ internal sealed class RedisCalls(
     CancellationToken stopping
 ) : ClusterCalls(store, times, time, stopping)
 {
-    private volatile bool _needsKeyReports;
+    private volatile Drain? _lastDrain; // the pipelines of a batch share it
 
     public IMessageBus Bus => bus;
 
     public ILogger Logger => logger;
-
-    /// <summary>True while a client of this process tracks keys. See <see cref="KeyReport"/>.</summary>
-    public bool NeedsKeyReports
-    {
-        get => _needsKeyReports;
-        set => _needsKeyReports = value;
-    }
 
     /// <summary>Lists a page of keys. Throws <c>CommandException</c> if the wait ends first.</summary>
     public async ValueTask<ListResult> ListOrThrowAsync(ListQuery query, IWaitingClient? client)
@@ -39,12 +33,39 @@ internal sealed class RedisCalls(
     }
 
     /// <summary>
-    /// Waits until the subscribers have the messages of a batch. Returns the receivers of each message, or null.
+    /// Waits until the messages that a pipeline has published are delivered, and puts their receiver counts into the
+    /// replies. Otherwise a client that subscribes after the reply could get the messages. This process waits, and not the
+    /// primary, so that the other clients of the request are not delayed.
     /// </summary>
-    public async Task<int[]?> DrainAsync(LogPosition publishedAt)
+    public async ValueTask<PipelineOutcome> WithReceiversAsync(PipelineOutcome outcome, RequestWait wait)
+    {
+        if (outcome.Result is not { PublishedAt: { } publishedAt } result)
+        {
+            return outcome;
+        }
+
+        Drain drain = _lastDrain is { } last && last.Position == publishedAt ? last : new(publishedAt, DrainAsync(publishedAt));
+        _lastDrain = drain;
+        if (!await wait.UntilAsync(drain.Receivers) || await drain.Receivers is not { } receivers)
+        {
+            return outcome;
+        }
+
+        return new PipelineOutcome(result with { Results = Array.ConvertAll(result.Results, WithCount) });
+
+        CommandResult WithCount(CommandResult command) =>
+            command.MessageIndex is { } index
+                ? command with { Reply = RespWriter.Encode(reply => reply.Integer(receivers[index])) }
+                : command;
+    }
+
+    // Returns the receivers of each message of a batch, or null.
+    private async Task<int[]?> DrainAsync(LogPosition publishedAt)
     {
         var drain = new MessageRequest(MessageRequestKind.Drain, Position: publishedAt);
         Reply<MessageReply> reply = await RepeatAsync(() => bus.CallBrokerAsync(drain), client: null);
         return reply.Value?.Receivers;
     }
+
+    private sealed record Drain(LogPosition Position, Task<int[]?> Receivers);
 }

@@ -154,15 +154,9 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     {
         PipelineOutcome outcome = await session.Pipelines.SendWithLargeRetryAsync(attempt);
 
-        // An empty outcome means that another large command runs. That may take the same element, so the next attempt
-        // is a normal one again.
-        _isLongElementWaiting = outcome is { Result: null, Failure: null };
-        return _isLongElementWaiting
-            ? outcome with
-            {
-                Failure = Failure.NothingDone(RefusalText.LargeMustWait),
-            }
-            : outcome;
+        // Another large command may take the same element, so the next attempt is a normal one again.
+        _isLongElementWaiting = outcome.IsPostponed;
+        return outcome;
     }
 
     // Puts back what an attempt with an unknown outcome may have taken. ClientPipelines first makes sure that the

@@ -5,6 +5,7 @@ using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 
 namespace Diststore.RedisApi.Handlers;
 
@@ -73,7 +74,7 @@ internal sealed class FlushCommand(Session session, int? database)
                 session.Pipelines.Abandon();
             }
 
-            PipelineOutcome outcome = await writes.SendAsync([step], writes.Calls.BeginWrite(client: null));
+            var outcome = PipelineOutcome.Of(await writes.SendAsync([step], writes.Calls.BeginWrite(client: null)));
             result = outcome.Result?.Results[0];
             if (result?.Status != CommandStatus.Ok || session.Services.Cluster.Stopping.IsCancellationRequested)
             {

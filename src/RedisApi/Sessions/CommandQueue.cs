@@ -150,9 +150,9 @@ internal sealed class CommandQueue(Session session)
         {
             command.Result = result.Results[0];
         }
-        else if (outcome.Failure is { } failure)
+        else if (!outcome.IsPostponed)
         {
-            Fail([command], failure);
+            Fail([command], outcome.Failure!);
         }
         else
         {

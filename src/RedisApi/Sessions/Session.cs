@@ -28,7 +28,7 @@ internal sealed class Session : IPipelineClient
         Id = services.NextSessionId();
         ConnectedAt = services.Cluster.Time.GetTimestamp();
         ReceivedAt = ConnectedAt;
-        Pipelines = new ClientPipelines(services.Cluster, services.Writes, services.Queries, this);
+        Pipelines = new ClientPipelines(services.Cluster, services.Writes, services.Queries, services.Random, this);
         LogIn(client.Authenticate("default", token: null)!);
         RequiresToken = User.Rights == Rights.None;
         peer.Gone.Register(Pipelines.OnClosed);

@@ -61,6 +61,13 @@ public class ClusterCalls
     /// </summary>
     public OutageMonitor Reads { get; }
 
+    /// <summary>True while a client of this process tracks keys. See <see cref="KeyReport"/>.</summary>
+    public bool NeedsKeyReports
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>True if the health checks of clients must fail, so that they go to another process.</summary>
     public bool HasLostPrimary =>
         Store.IsIsolated || Store.TimeWithoutPrimary >= Times.FailoverTimeout || Reads.HasTimedOut;

@@ -12,7 +12,7 @@ namespace Diststore.Server.Calls;
 /// Deletes keys by prefix for HTTP clients, with one <see cref="DeletePage"/> after the other. A page deletes only the
 /// versions from before the first one. So a failover is only a pause, and no later write is deleted. Thread-safe.
 /// </summary>
-public sealed class PrefixDeleter(ClusterCalls cluster, WriteCalls writes)
+public sealed class PrefixDeleter(ClusterCalls cluster, WriteSender writes)
 {
     // More requests would delay other writes for too long. The others wait, at most one for each connection.
     private const int MaxRunning = 16;
@@ -27,7 +27,7 @@ public sealed class PrefixDeleter(ClusterCalls cluster, WriteCalls writes)
     /// <param name="limit">The maximum number of keys.</param>
     /// <param name="clientGroup">See <see cref="AbandonedWrites"/>.</param>
     /// <param name="clientGone">Cancelled when the client hangs up. It counts only until the first page.</param>
-    /// <param name="writer">See <see cref="Transaction.Writer"/>.</param>
+    /// <param name="writer">See <see cref="Command.Writer"/>.</param>
     public Task<PrefixDeleteResult> DeleteAsync(
         string prefix,
         int limit,
@@ -58,8 +58,8 @@ public sealed class PrefixDeleter(ClusterCalls cluster, WriteCalls writes)
     {
         long began = cluster.Time.GetTimestamp();
         var client = new CancellableClient(clientGone);
-        RequestWait wait = writes.BeginWrite(client);
-        if (!await wait.UntilAsync(writes.Abandoned.Of(clientGroup)))
+        RequestWait wait = writes.Calls.BeginWrite(client);
+        if (!await wait.UntilAsync(writes.Calls.Abandoned.Of(clientGroup)))
         {
             return Failed(WriteOutcome.Unavailable, wait.Reason, deleted: 0);
         }
@@ -76,7 +76,7 @@ public sealed class PrefixDeleter(ClusterCalls cluster, WriteCalls writes)
         while (true)
         {
             var page = new DeletePage(remaining, Math.Min(limit - deleted, DeletePage.MaxLimit)) { Writer = writer };
-            WriteResult result = await writes.RunAsync(page, writes.BeginWrite(client: null), CancellationToken.None);
+            WriteResult result = await writes.RunAsync(page, writes.Calls.BeginWrite(client: null), CancellationToken.None);
             if (!result.IsAcknowledged)
             {
                 return Failed(result.Outcome, result.Detail, deleted);

@@ -1,22 +1,23 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
 
 namespace Diststore.Server.Calls;
 
 /// <summary>
-/// Puts the small items that arrive while a request is under way into the next one. They then share a call, an
+/// Puts the small pipelines, here items, that arrive while a request is under way into the next one. They then share a call, an
 /// idempotency record and their timers. Thread-safe.
 /// </summary>
-/// <typeparam name="TItem">The work of one client: a Redis pipeline, or an HTTP write.</typeparam>
+
 /// <typeparam name="TOutcome">The outcome of a request.</typeparam>
 /// <param name="time">The clock.</param>
 /// <param name="send">Sends a request.</param>
 /// <param name="delay">
 /// Delays the next request further; null for queries, which need no fsync. Guarded by the lock.
 /// </param>
-public sealed class RequestCoalescer<TItem, TOutcome>(
+public sealed class RequestCoalescer<TOutcome>(
     TimeProvider time,
-    Func<TItem[], WaitingClients, Task<TOutcome>> send,
+    Func<Command[][], WaitingClients, Task<TOutcome>> send,
     CommitDelay? delay = null
 )
 {
@@ -36,7 +37,7 @@ public sealed class RequestCoalescer<TItem, TOutcome>(
     /// <param name="bytes">Its size.</param>
     /// <param name="wait">The wait of its client.</param>
     /// <param name="index">The index of the item in the outcome.</param>
-    public Task<TOutcome> SendAsync(TItem item, int bytes, RequestWait wait, out int index)
+    public Task<TOutcome> SendAsync(Command[] item, int bytes, RequestWait wait, out int index)
     {
         if (bytes > MaxBytes)
         {
@@ -119,7 +120,7 @@ public sealed class RequestCoalescer<TItem, TOutcome>(
 
     private sealed class Collecting
     {
-        public List<TItem> Items { get; } = [];
+        public List<Command[]> Items { get; } = [];
 
         public List<RequestWait> Waits { get; } = [];
 

@@ -14,10 +14,7 @@ namespace Diststore.Server.Calls;
 /// </remarks>
 public sealed class WriteCalls
 {
-    private const int HashBytes = 32; // the size of a SHA-256: of an idempotency key's hash, and of a fingerprint
-
-    // A fingerprint detects an idempotency key that is reused for another request. A random key needs none.
-    private static readonly byte[] NoFingerprint = new byte[HashBytes];
+    private const int HashBytes = 32; // of a SHA-256
 
     private static readonly WriteResult Unanswered = new(WriteOutcome.Unknown, Version: default, Node: "");
 
@@ -63,22 +60,23 @@ public sealed class WriteCalls
         Span<byte> hash = stackalloc byte[HashBytes];
         _random.NextBytes(hash);
         string recordKey = SystemKeys.IdempotencyRecord(hash);
-        return new IdempotencyToken(recordKey, NoFingerprint, IdempotencyToken.MaxShortLifetime, _recentPosition.Value);
+        return new IdempotencyToken(recordKey, Fingerprint: null, IdempotencyToken.MaxShortLifetime, _recentPosition.Value);
     }
 
     /// <summary>
     /// Sends a request once, and fences it if the answer is lost. Its token comes from <see cref="NewToken"/>. A
     /// request without a token cannot be fenced.
     /// </summary>
-    public async Task<FencedResult> SendOnceAsync(WriteRequest request, WaitingClients clients)
+    public async Task<FencedResult> SendOnceAsync(CommandRequest request, WaitingClients clients)
     {
         // The writes of clients that have gone should not take effect late. But a large command is never cancelled.
-        // Otherwise a client whose timeout is shorter than the command could never complete it. Nor is a group without
+        // Otherwise a client whose timeout is shorter than the command could never complete it. Nor is a request without
         // a token, whose other clients could then never learn their outcomes.
         using var abandoned = new CancellationTokenSource();
         clients.OnAbandoned = abandoned.Cancel;
-        bool mustEnd = request is CommandRequest { IsLarge: true } or TransactionGroup { IdempotencyToken: null };
-        RequestWait wait = BeginWrite(clients);
+        bool mustEnd = request is { IsLarge: true } or { IdempotencyToken: null };
+        (Guid? primaryBefore, RequestWait wait) = (LastPrimary, BeginWrite(clients));
+        long sentAt = wait.Began;
         WriteResult result = await AttemptAsync(request, wait, mustEnd ? CancellationToken.None : abandoned.Token);
         if (result.Outcome != WriteOutcome.Unknown || request.IdempotencyToken is null)
         {
@@ -92,19 +90,23 @@ public sealed class WriteCalls
         {
             WriteOutcome.Unknown => new FencedResult(result with { Detail = wait.Reason }, fencing),
             WriteOutcome.PositionExpired => new FencedResult(Forgotten),
+            _ when result is { Pipelines: [] } && result.Primary != primaryBefore => new FencedResult(result)
+            {
+                LostWithPrimary = _cluster.Time.GetElapsedTime(sentAt),
+            },
             _ => new FencedResult(result),
         };
     }
 
-    /// <summary>Sends a write with its client's idempotency key, until it has an outcome or the wait ends.</summary>
-    public async Task<FencedResult> RepeatAsync(WriteRequest request, RequestWait wait, CancellationToken clientGone)
+    /// <summary>Sends a transaction with its client's idempotency key, until it has an outcome or the wait ends.</summary>
+    public async Task<FencedResult> RepeatAsync(CommandRequest request, RequestWait wait, CancellationToken clientGone)
     {
         bool isInDoubt = false;
         while (await wait.BeginAttemptAsync() && !clientGone.IsCancellationRequested)
         {
             // The position must be from before the first attempt that may have been done.
             request = isInDoubt ? request.As(Attempt.Repeat) : WithGuard(request.WithPosition(_recentPosition.Value));
-            WriteResult result = await AttemptAsync(request, wait, clientGone);
+            WriteResult result = (await AttemptAsync(request, wait, clientGone)).OfTransaction();
             isInDoubt |= result.Outcome == WriteOutcome.Unknown;
             switch (result.Outcome)
             {
@@ -127,35 +129,21 @@ public sealed class WriteCalls
     }
 
     /// <summary>
-    /// Runs one command for an HTTP client. If the command fails, which changes nothing, the outcome is
-    /// <see cref="WriteOutcome.Unavailable"/> with its error.
+    /// Sends a write whose client has set the position, and repeats the write itself. It only waits briefly for a primary,
+    /// because the client should soon try another process.
     /// </summary>
-    public async Task<WriteResult> RunAsync(StoreCommand command, RequestWait wait, CancellationToken clientGone)
-    {
-        var request = new CommandRequest(
-            [
-                [command],
-            ],
-            NewToken()
-        );
-        WriteResult result = (await RepeatAsync(request, wait, clientGone)).Result;
-        if (!result.IsAcknowledged || result.Pipelines is [{ Results: [{ Status: CommandStatus.Ok }] }])
-        {
-            return result;
-        }
-
-        byte[]? error = result.Pipelines?.FirstOrDefault()?.Results.FirstOrDefault().Reply;
-        string detail = error is null
-            ? "the primary has not run it"
-            : Encoding.UTF8.GetString(error).Trim('-', '\r', '\n');
-        return result with { Outcome = WriteOutcome.Unavailable, Detail = detail };
-    }
-
-    /// <summary>Makes one attempt of a write whose client has set the position, and repeats the write itself.</summary>
-    public async Task<FencedResult> PassOnAsync(WriteRequest request, CancellationToken clientGone)
+    public async Task<FencedResult> PassOnAsync(CommandRequest request, CancellationToken clientGone)
     {
         request = WithGuard(request);
-        return FenceIfUnknown(request, await WriteAsync(request, clientGone));
+        long began = _cluster.Time.GetTimestamp();
+        WriteResult result = await WriteAsync(request, clientGone);
+        while (result.FoundNoPrimary && _cluster.Time.GetElapsedTime(began) < WaitTimes.Probe && !clientGone.IsCancellationRequested)
+        {
+            await Task.Delay(WaitTimes.RetryPause, _cluster.Time, CancellationToken.None);
+            result = await WriteAsync(request, clientGone);
+        }
+
+        return FenceIfUnknown(request, result.OfTransaction());
     }
 
     /// <summary>Returns the result of a write whose wait has ended before it was done.</summary>
@@ -164,25 +152,25 @@ public sealed class WriteCalls
 
     private static WriteResult Forgotten => Unanswered with { Detail = "the primary no longer remembers its outcome" };
 
-    private WriteRequest WithGuard(WriteRequest request)
+    private CommandRequest WithGuard(CommandRequest request)
     {
         IdempotencyToken own = request.IdempotencyToken!;
         IdempotencyToken guard = NewToken() with { Position = _recentPosition.Value ?? own.Position };
         return request with { IdempotencyToken = own with { Guard = guard } };
     }
 
-    private FencedResult FenceIfUnknown(WriteRequest request, WriteResult result)
+    private FencedResult FenceIfUnknown(CommandRequest request, WriteResult result)
     {
         if (result.Outcome != WriteOutcome.Unknown)
         {
             return new FencedResult(result);
         }
 
-        var guarded = new TransactionGroup(request.ListTransactions(), request.IdempotencyToken!.Guard);
+        CommandRequest guarded = request with { IdempotencyToken = request.IdempotencyToken!.Guard };
         return new FencedResult(result, FenceAsync(guarded.AsFence()));
     }
 
-    private async Task<WriteResult> AttemptAsync(WriteRequest request, RequestWait wait, CancellationToken abandoned)
+    private async Task<WriteResult> AttemptAsync(CommandRequest request, RequestWait wait, CancellationToken abandoned)
     {
         wait.IsUnlimited = request.IsChunked;
         WriteResult result = await wait.ResultOfAsync(WriteAsync(request, abandoned), Unanswered);
@@ -195,7 +183,7 @@ public sealed class WriteCalls
 
     // Goes on after the clients have given up, because their next writes wait for it. The fence keeps the position of
     // the first attempt, by which the primary tells whether the idempotency record may have expired.
-    private async Task<WriteResult> FenceAsync(WriteRequest fence)
+    private async Task<WriteResult> FenceAsync(CommandRequest fence)
     {
         while (!_cluster.HasStopped)
         {
@@ -220,7 +208,7 @@ public sealed class WriteCalls
         return result.Committed is null ? new ProbeFailure(result.Detail, result.Outcome == WriteOutcome.Busy) : null;
     }
 
-    private async ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken abandoned = default)
+    private async ValueTask<WriteResult> WriteAsync(CommandRequest request, CancellationToken abandoned = default)
     {
         WriteResult result = await _cluster.Store.WriteAsync(request, abandoned);
         if (result.Committed is not null && result.Primary != LastPrimary)
@@ -238,4 +226,8 @@ public sealed class WriteCalls
 /// <summary>The result of a request, and of its fence if it needed one.</summary>
 /// <param name="Result">The result.</param>
 /// <param name="Fencing">If the fence is still under way, completes when the request can no longer take effect.</param>
-public sealed record FencedResult(WriteResult Result, Task? Fencing = null);
+public sealed record FencedResult(WriteResult Result, Task? Fencing = null)
+{
+    /// <summary>If the request was fenced at another primary than the one that may have begun it, its age.</summary>
+    public TimeSpan? LostWithPrimary { get; init; }
+}

@@ -108,7 +108,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
     public Write? Asked { get; private set; }
 
     /// <summary>The last write.</summary>
-    public Transaction? AskedTransaction { get; private set; }
+    public IdempotencyToken? AskedToken { get; private set; }
 
     /// <summary>Replaces the log position of listings, if set.</summary>
     public LogPosition? ListedUpTo { get; set; }
@@ -197,13 +197,13 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
         return new(new Reply<PipelineResult[]>([result]));
     }
 
-    public async ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
+    public async ValueTask<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken = default)
     {
         await Task.Yield();
         foreach (Transaction transaction in request.ListTransactions())
         {
             Assert.All(transaction.Operations, static operation => Assert.Null(KeyRules.FindError(operation.Key)));
-            AskedTransaction = transaction;
+            AskedToken = request.IdempotencyToken;
             Asked = transaction.Operations is [var only, ..] ? only : null;
         }
 
@@ -212,7 +212,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
             return fixedAnswer;
         }
 
-        if (request is CommandRequest { Pipelines: [[StoreCommand command]] })
+        if (request is { Pipelines: [[StoreCommand command]] })
         {
             // This store keeps no history.
             byte[] reply = command is DeletePage page ? Delete(page) : [];
@@ -237,7 +237,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
                 FirstPosition = new LogPosition(1, _sequence + 1),
             };
             var builder = new BatchBuilder(keys, new LogPosition(1, _sequence), usage: default);
-            pending.Evaluation = builder.Evaluate(pending);
+            builder.Evaluate([pending], TestWrites.EvaluatorOn(keys));
             foreach (Entry entry in builder.ToBatch()?.WholeEntries() ?? [])
             {
                 Take(entry);

@@ -41,15 +41,15 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     /// <summary>Gets all requests but those without a position, such as probes.</summary>
     public Func<CommandRequest, Task<WriteResult>>? OnWrite { get; set; }
 
-    /// <summary>Gets the transactions and their groups.</summary>
-    public Func<WriteRequest, Task<WriteResult>>? OnTransactions { get; set; }
+    /// <summary>Gets the requests with transactions, and the probes.</summary>
+    public Func<CommandRequest, Task<WriteResult>>? OnTransactions { get; set; }
 
     public Func<CommandRequest, Task<Reply<PipelineResult[]>>>? OnQuery { get; init; }
 
     /// <summary>Called before each call that reads whole entries.</summary>
     public Action? BeforeRead { get; init; }
 
-    public Func<WriteRequest, CancellationToken, Task>? BeforeWrite { get; init; }
+    public Func<CommandRequest, CancellationToken, Task>? BeforeWrite { get; init; }
 
     public Func<MessageRequest, Task<Reply<MessageReply>>>? OnExchange { get; init; }
 
@@ -70,7 +70,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
         return RefusesReads ? Refusal.Unavailable("no master") : await node.ListAsync(query, cancellationToken);
     }
 
-    public async ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
+    public async ValueTask<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken = default)
     {
         await (BeforeWrite?.Invoke(request, cancellationToken) ?? Task.CompletedTask);
         if (WriteRefusal is { } refusal)
@@ -78,14 +78,14 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
             return refusal;
         }
 
-        if (OnTransactions is not null && request is not CommandRequest)
+        if (OnTransactions is not null && request.Pipelines is [] or [[Transaction], ..])
         {
             return await OnTransactions(request);
         }
 
         return OnWrite is null || request.IdempotencyToken is { Position: null }
             ? await node.WriteAsync(request, cancellationToken)
-            : await OnWrite((CommandRequest)request);
+            : await OnWrite(request);
     }
 
     public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request)

@@ -12,7 +12,7 @@ public sealed class RequestCoalescerTests
 
     private readonly TestTime _time = new();
     private readonly Channel<Request> _requests = Channel.CreateUnbounded<Request>();
-    private readonly RequestCoalescer<string, bool> _coalescer;
+    private readonly RequestCoalescer<bool> _coalescer;
 
     public RequestCoalescerTests() =>
         _coalescer = new(
@@ -69,7 +69,7 @@ public sealed class RequestCoalescerTests
     {
         for (int i = 0; i < items; i++)
         {
-            _ = _coalescer.SendAsync("a write", bytes: 100, wait: null!, out _);
+            _ = _coalescer.SendAsync([], bytes: 100, wait: null!, out _);
         }
     }
 

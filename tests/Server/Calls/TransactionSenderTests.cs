@@ -20,7 +20,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
 {
     private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly CancellationTokenSource _stopping = new();
-    private readonly ConcurrentQueue<WriteRequest> _requests = new();
+    private readonly ConcurrentQueue<CommandRequest> _requests = new();
     private RedisTestServer _server = null!;
     private SlowStore _store = null!;
     private ClusterCalls _cluster = null!;
@@ -45,7 +45,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     public async Task A_write_whose_answer_is_lost_is_done_once(bool hasRun, bool hasOwnKey)
     {
         await StartAsync();
-        Task<WriteRequest> lost = LoseNextAnswer(hasRun);
+        Task<CommandRequest> lost = LoseNextAnswer(hasRun);
 
         WriteResult result = await SendAsync(Increment("n"), hasOwnKey);
         await _server.Node.WriteAsync(await lost);
@@ -67,7 +67,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     )
     {
         await StartAsync();
-        Task<WriteRequest> lost = LoseNextAnswer(hasRun: false);
+        Task<CommandRequest> lost = LoseNextAnswer(hasRun: false);
         Condition? condition = refusal == WriteOutcome.ConditionFailed ? Condition.Exists : null;
 
         WriteResult result = await SendAsync(new Write("key", Value: null, Condition: condition), hasOwnKey);
@@ -100,9 +100,9 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     {
         await StartAsync();
         var thaw = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task<WriteRequest> frozen = HoldNextRequest(thaw.Task);
+        Task<CommandRequest> frozen = HoldNextRequest(thaw.Task);
         using var hangUp = new CancellationTokenSource();
-        Task first = _sender.SendAsync(TransactionOf(Put("key", "first"), hasOwnKey), "client", hangUp.Token);
+        Task first = _sender.SendAsync(Transaction.Of(Put("key", "first")), "client", hangUp.Token, TokenIf(hasOwnKey));
         await frozen;
         _time.Advance(WaitTimes.MinClientTimeout);
         await hangUp.CancelAsync();
@@ -124,10 +124,9 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     {
         await StartAsync();
         var thaw = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task<WriteRequest> lost = LoseNextAnswer(hasRun: false, until: thaw.Task);
+        Task<CommandRequest> lost = LoseNextAnswer(hasRun: false, until: thaw.Task);
         using var hangUp = new CancellationTokenSource();
-        Transaction old = TransactionOf(Put("key", "old"), hasOwnKey);
-        Task first = _sender.SendAsync(old, "client", hangUp.Token);
+        Task first = _sender.SendAsync(Transaction.Of(Put("key", "old")), "client", hangUp.Token, TokenIf(hasOwnKey));
         await lost;
         await hangUp.CancelAsync();
 
@@ -149,7 +148,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         _sender = SenderOn(new(_store, RedisTestServer.Times, time, default));
         await SendAsync(Put("key", "first"));
         var thaw = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task<WriteRequest> frozen = HoldNextRequest(thaw.Task);
+        Task<CommandRequest> frozen = HoldNextRequest(thaw.Task);
 
         // Outside of the test's synchronization context, a timer has had its effect when it returns.
         Task<WriteResult> old = await Task.Run(() => Task.FromResult(SendAsync(Put("key", "old"), hasOwnKey: true)));
@@ -184,7 +183,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
             writes.BeginWrite(new CancellableClient(new CancellationToken(canceled: true))),
             writes.BeginWrite(new CancellableClient(patient.Token))
         );
-        Task sending = writes.SendOnceAsync(new TransactionGroup([], writes.NewToken()), clients);
+        Task sending = writes.SendOnceAsync(new CommandRequest([], writes.NewToken()), clients);
         CancellationToken request = await arrived.Task;
 
         time.Advance(WaitTimes.DisconnectCheckDelay);
@@ -223,7 +222,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     {
         await StartAsync();
         var mayFence = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        WriteRequest? lost = null;
+        CommandRequest? lost = null;
         _store.OnTransactions = async request =>
         {
             lost ??= request;
@@ -260,10 +259,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         [
             Transaction.Of(Put("first", "2") with { Condition = Condition.Absent }),
             Transaction.Of(Put("grows", "1")),
-            Transaction.Of(Put("first", "too large")) with
-            {
-                MaxBytes = 1,
-            },
+            Transaction.Of(Put("first", "too large for the limit of the sender")),
             Transaction.Of(Increment("first")),
             Transaction.Of(Increment("first")),
             Transaction.Of(new Write("missing", Value: null)),
@@ -295,14 +291,13 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
-    public async Task A_large_write_and_a_touch_go_alone()
+    public async Task A_large_write_goes_alone()
     {
         await StartAsync();
-        var touch = new Write("first", Value: null, Kind: WriteKind.Touch);
-        Write[] writes = [touch, new("large", new byte[Write.LargeWriteBytes])];
-        Task<WriteRequest> held = HoldNextRequest(Eventually.TrueAsync(() => _requests.Count >= 3));
+        Write[] writes = [Put("a", "1"), new("large", new byte[Write.LargeWriteBytes]), Put("b", "1")];
+        Task<CommandRequest> held = HoldNextRequest(Eventually.TrueAsync(() => _requests.Count >= 3));
 
-        await Task.WhenAll(writes.Prepend(Put("a", "1")).Append(touch).Select(write => SendAsync(write)));
+        await Task.WhenAll(writes.Select(write => SendAsync(write)));
 
         await held;
         Assert.All(_requests, static request => Assert.Single(request.ListTransactions()));
@@ -313,7 +308,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     {
         await StartAsync(static usual => usual with { ShortIdempotencyMaxBytes = 8000 });
         var thaw = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task<WriteRequest> lost = LoseNextAnswer(hasRun: false, until: thaw.Task);
+        Task<CommandRequest> lost = LoseNextAnswer(hasRun: false, until: thaw.Task);
         Task<WriteResult> inDoubt = SendAsync(Increment("n"));
         await lost;
 
@@ -343,8 +338,8 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         WriteResult filling;
         do
         {
-            IdempotencyToken token = new WriteCalls(_cluster, Random.Shared).NewToken();
-            filling = await _sender.SendAsync(Transaction.Of(Put("key", "1"), token), "another client", default);
+            IdempotencyToken token = TokenIf(hasOwnKey: true)! with { Lifetime = IdempotencyToken.MaxShortLifetime };
+            filling = await _sender.SendAsync(Transaction.Of(Put("key", "1")), "another client", default, token);
         } while (filling.IsAcknowledged);
         _ = LoseNextAnswer(hasRun: true);
 
@@ -456,7 +451,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         const int Keys = (2 * ListQuery.MaxLimit) + 7;
         await StartAsync();
         await Task.WhenAll(Enumerable.Range(0, Keys).Select(number => SendAsync(Put($"p/{number:0000}", "1"))));
-        Task<WriteRequest> lost = LoseNextAnswer(hasRun);
+        Task<CommandRequest> lost = LoseNextAnswer(hasRun);
 
         PrefixDeleteResult result = await DeleteAsync("p/", limit: 10_000);
         await SendAsync(Put("p/0000", "later"));
@@ -517,14 +512,12 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
 
     private static Write Increment(string key) => new(key, Value: null, Kind: WriteKind.Add, Increment: 1);
 
-    private static TransactionSender SenderOn(ClusterCalls cluster) =>
-        new(cluster, new WriteCalls(cluster, Random.Shared));
+    private static TransactionSender SenderOn(ClusterCalls cluster, int maxValueBytes = int.MaxValue) => new(cluster, new WriteSender(cluster, Random.Shared, maxValueBytes));
 
-    private static Transaction TransactionOf(Write write, bool hasOwnKey)
+    private static IdempotencyToken? TokenIf(bool hasOwnKey)
     {
         byte[] hash = [.. Guid.NewGuid().ToByteArray(), .. new byte[16]];
-        IdempotencyToken? token = hasOwnKey ? new(SystemKeys.IdempotencyRecord(hash), Fingerprint: hash) : null;
-        return Transaction.Of(write, token);
+        return hasOwnKey ? new(SystemKeys.IdempotencyRecord(hash), Fingerprint: hash) : null;
     }
 
     // The first write gives the sender a position.
@@ -554,10 +547,10 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     }
 
     private Task<WriteResult> SendAsync(Write write, bool hasOwnKey = false) =>
-        _sender.SendAsync(TransactionOf(write, hasOwnKey), "client", default).WaitAsync(Eventually.Timeout);
+        _sender.SendAsync(Transaction.Of(write), "client", default, TokenIf(hasOwnKey)).WaitAsync(Eventually.Timeout);
 
     private Task<PrefixDeleteResult> DeleteAsync(string prefix, int limit, CancellationToken clientGone = default) =>
-        new PrefixDeleter(_cluster, new WriteCalls(_cluster, Random.Shared))
+        new PrefixDeleter(_cluster, new WriteSender(_cluster, Random.Shared, int.MaxValue))
             .DeleteAsync(prefix, limit, "client", clientGone)
             .WaitAsync(Eventually.Timeout, CancellationToken.None);
 
@@ -578,7 +571,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         await Eventually.TrueAsync(() => _requests.Count >= 3);
     }
 
-    private Task<WriteRequest> LoseNextAnswer(bool hasRun, Task? until = null) =>
+    private Task<CommandRequest> LoseNextAnswer(bool hasRun, Task? until = null) =>
         ReplaceNextAnswer(async request =>
         {
             if (hasRun)
@@ -590,7 +583,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
             return SlowStore.Unknown;
         });
 
-    private Task<WriteRequest> HoldNextRequest(Task until) =>
+    private Task<CommandRequest> HoldNextRequest(Task until) =>
         ReplaceNextAnswer(async request =>
         {
             await until;
@@ -598,9 +591,9 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         });
 
     // The task returns the request when it arrives.
-    private Task<WriteRequest> ReplaceNextAnswer(Func<WriteRequest, Task<WriteResult>> answer)
+    private Task<CommandRequest> ReplaceNextAnswer(Func<CommandRequest, Task<WriteResult>> answer)
     {
-        var next = new TaskCompletionSource<WriteRequest>(TaskCreationOptions.RunContinuationsAsynchronously);
+        var next = new TaskCompletionSource<CommandRequest>(TaskCreationOptions.RunContinuationsAsynchronously);
         _store.OnTransactions = request =>
             next.TrySetResult(request) ? answer(request) : _server.Node.WriteAsync(request).AsTask();
         return next.Task;
@@ -609,16 +602,16 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     // Writes share a request if they arrive while another one is under way, and no timer ends the collection.
     private async Task<Task<WriteResult>[]> SendInOneRequestAsync(
         Func<Task<WriteResult>[]> send,
-        Func<WriteRequest, Task<WriteResult>> answer
+        Func<CommandRequest, Task<WriteResult>> answer
     )
     {
-        _sender = SenderOn(new(_store, RedisTestServer.Times, new TestTime(), default));
+        _sender = SenderOn(new(_store, RedisTestServer.Times, new TestTime(), default), maxValueBytes: IntegerValue.MaxBytes);
         await SendAsync(new Write("missing", Value: null));
         var collected = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task<WriteRequest> held = HoldNextRequest(collected.Task);
+        Task<CommandRequest> held = HoldNextRequest(collected.Task);
         _ = SendAsync(new Write("missing", Value: null));
         await held;
-        Task<WriteRequest> shared = ReplaceNextAnswer(answer);
+        Task<CommandRequest> shared = ReplaceNextAnswer(answer);
         Task<WriteResult>[] sending = send();
         collected.SetResult();
         Assert.Equal(sending.Length, (await shared).ListTransactions().Length);

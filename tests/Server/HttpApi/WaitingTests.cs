@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Text;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
 using Diststore.RedisApi.Sessions;
 using Diststore.Server.Calls;
@@ -18,7 +19,7 @@ public sealed class WaitingTests : IAsyncLifetime, IDisposable
     private const int MaxValueBytes = 256 * 1024;
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
-    private readonly ConcurrentQueue<WriteRequest> _requests = new();
+    private readonly ConcurrentQueue<CommandRequest> _requests = new();
     private readonly HttpClient _client = new(new SocketsHttpHandler { UseProxy = false });
     private RedisTestServer _server = null!;
     private SlowStore _store = null!;
@@ -129,7 +130,7 @@ public sealed class WaitingTests : IAsyncLifetime, IDisposable
         HttpResponseMessage first = await PutAsync("k", "old", "Idempotency-Key: a", "Idempotency-Position: none");
         string position = first.Headers.GetValues("Idempotency-Position").Single();
         string[] headers = ["Idempotency-Key: a", $"Idempotency-Position: {position}"];
-        var lost = new TaskCompletionSource<WriteRequest>();
+        var lost = new TaskCompletionSource<CommandRequest>();
         _store.OnTransactions = async request =>
             lost.TrySetResult(request) ? SlowStore.Unknown : await _server.Node.WriteAsync(request);
         Assert.Equal(HttpStatusCode.ServiceUnavailable, (await PutAsync("k", "old", headers)).StatusCode);

@@ -28,7 +28,7 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
         CancellationToken cancellationToken = default
     ) => throw new NotSupportedException();
 
-    public ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default) =>
+    public ValueTask<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken = default) =>
         throw new NotSupportedException();
 
     public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) => throw new NotSupportedException();

@@ -82,18 +82,18 @@ public sealed class StoreSamples : IAsyncLifetime
         string.Join(' ', Enumerable.Range(first, Count - first).Select(format));
 
     /// <summary>Returns one request for each format of idempotency records. Each adds 5 to a key of its own.</summary>
-    internal static WriteRequest[] IdempotentRequests(StoreState state)
+    internal static CommandRequest[] IdempotentRequests(StoreState state)
     {
         TimeSpan brief = IdempotencyToken.MaxShortLifetime;
         return
         [
-            Transaction.Of(Add("added"), Token("added", lifetime: null)),
-            Transaction.Of(Add("added-briefly"), Token("added-briefly", brief)),
+            Add("added").AsRequest(Token("added", lifetime: null)),
+            Add("added-briefly").AsRequest(Token("added-briefly", brief)),
             new CommandRequest(
                 [
                     [TestCommands.Parse("INCRBY added-by-redis 5")],
                 ],
-                Token("added-by-redis", brief)
+                Token("added-by-redis", brief) with { Fingerprint = null }
             ),
         ];
 
@@ -255,7 +255,7 @@ public sealed class StoreSamples : IAsyncLifetime
             Assert.Equal(WriteOutcome.Created, (await server.Node.WriteAsync(Transaction.Of(write))).Outcome);
         }
 
-        foreach (WriteRequest request in IdempotentRequests(store.State))
+        foreach (CommandRequest request in IdempotentRequests(store.State))
         {
             await server.Node.WriteAsync(request);
         }

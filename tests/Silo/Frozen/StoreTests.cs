@@ -342,16 +342,16 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
 
     private static async Task AssertRepeatsChangeNothingAsync(RedisTestServer server, Wire client, RocksStore store)
     {
-        foreach (WriteRequest request in IdempotentRequests(store.State))
+        foreach (CommandRequest request in IdempotentRequests(store.State))
         {
             WriteResult result = await server.Node.WriteAsync(request.As(Attempt.Fence));
-            if (request is CommandRequest)
+            if (request.Pipelines is not [[Transaction]])
             {
                 Assert.Equal(":5", result.Pipelines![0].Results[0].Text());
             }
             else
             {
-                Assert.Equal((true, 5), (result.IsReplay, result.Results![0].Number));
+                Assert.Equal((true, 5), (result.IsReplay, result.OfTransaction().Results![0].Number));
             }
         }
 

@@ -43,7 +43,7 @@ internal sealed partial class SimCluster
         RunFor(Settling);
         SimNode former = Masters[0];
         SimNode next = Masters[1];
-        var request = new ForwardedWrite(Storage.View!.Epoch, Transaction.Of(new Write("key", [2])));
+        var request = new ForwardedWrite(Storage.View!.Epoch, new Write("key", [2]).AsRequest());
         _network.Separate(
             former.Name,
             Nodes.Select(static node => node.Name).Concat(RegistryNames).Except([former.Name])

@@ -1,6 +1,7 @@
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Gateways;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
@@ -68,7 +69,7 @@ internal sealed class SimGateway(
         _router = new(Pool, logs.CreateLogger<Router<SimNodeConnection>>());
         Store = new SimGatewayStore(Pool, _router, SendAsync);
         var cluster = new ClusterCalls(Store, SimRedisClients.UsualTimes, _clock, CancellationToken.None);
-        _sender = new(cluster, new WriteCalls(cluster, Pump.Random));
+        _sender = new(cluster, new WriteSender(cluster, Pump.Random, maxValueBytes: int.MaxValue));
         _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
         _reads = new CachedReads(_cache, Name, SimCluster.MaxStaleness, _clock, FetchAsync, FetchManyAsync);
         _listings = new CachedListings(_cache, Name, SimCluster.MaxStaleness, _clock, query =>
@@ -117,9 +118,8 @@ internal sealed class SimGateway(
     public Task<WriteResult> WriteAsync(Write write, bool hasKey) =>
         RunOnSchedulerAsync(() =>
             _sender.SendAsync(
-                Transaction.Of(write, hasKey ? SimHttpPrograms.NewToken(Pump) : null),
-                clientGroup: new object(),
-                CancellationToken.None
+                Transaction.Of(write),
+                clientGroup: new object(), CancellationToken.None, hasKey ? SimHttpPrograms.NewToken(Pump) : null
             )
         );
 
@@ -152,7 +152,7 @@ internal sealed class SimGateway(
         return completion.Task;
     }
 
-    private async ValueTask<WriteResult> SendAsync(WriteRequest request, CancellationToken clientGone)
+    private async ValueTask<WriteResult> SendAsync(CommandRequest request, CancellationToken clientGone)
     {
         long sent = _clock.GetTimestamp();
         WriteResult result = await _router.WriteAsync(

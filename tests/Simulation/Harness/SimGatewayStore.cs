@@ -12,7 +12,7 @@ namespace Diststore.Simulation.Harness;
 internal sealed class SimGatewayStore(
     NodePool<SimNodeConnection> pool,
     Router<SimNodeConnection> router,
-    Func<WriteRequest, CancellationToken, ValueTask<WriteResult>> write
+    Func<CommandRequest, CancellationToken, ValueTask<WriteResult>> write
 ) : IDiststore, IMessageBus
 {
     public TimeSpan TimeWithoutPrimary => pool.TimeWithoutPrimary;
@@ -21,7 +21,7 @@ internal sealed class SimGatewayStore(
 
     public string? NotReadyReason => pool.NotReadyReason;
 
-    public ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default) =>
+    public ValueTask<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken = default) =>
         write(request, cancellationToken);
 
     public async ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) =>

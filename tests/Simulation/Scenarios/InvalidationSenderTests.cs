@@ -40,7 +40,7 @@ public sealed class InvalidationSenderTests
         _cluster.RunFor(TimeSpan.FromSeconds(1));
         _datagrams.Clear();
 
-        Write(Transaction.Of(new Write("key", [1])) with { IdempotencyToken = token });
+        Write(Transaction.Of(new Write("key", [1])), token);
 
         Assert.Equal(["key"], Assert.Single(_datagrams).Keys);
     }
@@ -133,9 +133,9 @@ public sealed class InvalidationSenderTests
     private TimeSpan[] TimesOf(string key) =>
         [.. _datagrams.Where(sent => sent.Keys.Contains(key)).Select(static sent => sent.SentAt)];
 
-    private WriteResult Write(Transaction transaction)
+    private WriteResult Write(Transaction transaction, IdempotencyToken? token = null)
     {
-        WriteResult result = _cluster.Call(_primary, node => node.WriteAsync(transaction));
+        WriteResult result = _cluster.Call(_primary, node => node.WriteAsync(transaction, token));
         Assert.True(result.IsAcknowledged, result.Detail);
         return result;
     }

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
@@ -152,7 +153,7 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
             .. AccountsOf(bank)!
                 .Zip(deltas, static (key, delta) => new Write(key, null, Kind: WriteKind.Add, Increment: delta)),
         ];
-        var transaction = new Transaction(operations, [], IdempotencyToken: NextToken());
+        var transaction = CommandRequest.Of(new Transaction(operations, []), NextToken());
         long began = pump.Now;
         bool mayHaveTakenEffect = false,
             isRetry = false;
@@ -194,7 +195,7 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
                     break;
                 }
 
-                transaction = (Transaction)transaction.WithPosition(current);
+                transaction = transaction.WithPosition(current);
                 continue;
             }
 
@@ -223,7 +224,7 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
     }
 
     // Returns null after a timeout.
-    private async Task<WriteResult?> SendAsync(Transaction transaction, SimClock clock)
+    private async Task<WriteResult?> SendAsync(CommandRequest transaction, SimClock clock)
     {
         if (
             nodes.Where(node => CallsPausedNodes ? node.IsUp : node.IsResponsive).ToList()
@@ -233,7 +234,7 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
             return new WriteResult(WriteOutcome.Unavailable, default, "");
         }
 
-        Task<WriteResult> request = pump.Pick(candidates).Node!.WriteAsync(transaction).AsTask();
+        Task<WriteResult> request = pump.Pick(candidates).Node!.WriteAsync(transaction.ListTransactions()[0], transaction.IdempotencyToken).AsTask();
         _attempts.Add((transaction.IdempotencyToken!, request));
         await Task.WhenAny(request, Task.Delay(Timeout, clock));
         if (request.IsCompleted)

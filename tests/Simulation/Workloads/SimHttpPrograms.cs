@@ -17,7 +17,7 @@ internal sealed class SimHttpPrograms(
     Pump pump,
     string process,
     ClusterCalls cluster,
-    WriteCalls writes,
+    WriteSender writes,
     SimPrograms all
 )
 {
@@ -47,7 +47,7 @@ internal sealed class SimHttpPrograms(
         while (!all.IsStopped)
         {
             var add = new Write(key, Value: null, Kind: WriteKind.Add, Increment: 1);
-            WriteResult result = await SendAsync(Transaction.Of(add, hasOwnKey ? NewToken(pump) : null));
+            WriteResult result = await SendAsync(Transaction.Of(add), hasOwnKey ? NewToken(pump) : null);
             most += result.Outcome is WriteOutcome.Unavailable or WriteOutcome.Busy ? 0 : 1;
             if (result.IsAcknowledged)
             {
@@ -88,11 +88,7 @@ internal sealed class SimHttpPrograms(
             using var hangUp = new CancellationTokenSource();
             Task<WriteResult> writing = _sender.SendAsync(
                 Transaction.Of(
-                    new Write(key, Encoding.ASCII.GetBytes($"{number}")),
-                    pump.Random.Next(2) == 0 ? NewToken(pump) : null
-                ),
-                clientGroup: key,
-                hangUp.Token
+                    new Write(key, Encoding.ASCII.GetBytes($"{number}"))), clientGroup: key, hangUp.Token, pump.Random.Next(2) == 0 ? NewToken(pump) : null
             );
             await writing.WaitAsync(pump.Pick(SimPrograms.ClientTimeouts), cluster.Time).IgnoreFailure();
             if (!writing.IsCompleted)
@@ -122,10 +118,10 @@ internal sealed class SimHttpPrograms(
         return isAnswered ? int.Parse(result.Entries[0]!.Value, CultureInfo.InvariantCulture) : null;
     }
 
-    private async Task<WriteResult> SendAsync(Transaction write)
+    private async Task<WriteResult> SendAsync(Transaction write, IdempotencyToken? token = null)
     {
         string key = write.Operations[0].Key;
-        return Accept(key, await _sender.SendAsync(write, clientGroup: key, CancellationToken.None));
+        return Accept(key, await _sender.SendAsync(write, clientGroup: key, CancellationToken.None, token));
     }
 
     private WriteResult Accept(string key, WriteResult result)

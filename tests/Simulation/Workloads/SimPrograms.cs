@@ -63,7 +63,7 @@ internal sealed class SimPrograms(Pump pump)
         scheduler.Post(() => SubscribeAsync(process, wantsEvents: true));
         scheduler.Post(() => SubscribeAsync(process, wantsEvents: false));
         scheduler.Post(() => OverwriteAsync(process));
-        new SimHttpPrograms(pump, process.Name, process.Services.Cluster, process.Services.Writes.Calls, this).Start(
+        new SimHttpPrograms(pump, process.Name, process.Services.Cluster, process.Services.Writes, this).Start(
             scheduler
         );
         foreach (string kind in (string[])["publish", "script", "event"])

@@ -38,11 +38,11 @@ public sealed class WriteForwardingLimiter(
     /// Returns the size with which a request counts. A large command does not count, because it travels in chunks, and
     /// would keep other writes waiting for as long as it runs.
     /// </summary>
-    public static int BytesOf(WriteRequest request) =>
-        request is CommandRequest { IsLarge: true } ? 0 : request.SizeBytes;
+    public static int BytesOf(CommandRequest request) =>
+        request.IsLarge ? 0 : request.SizeBytes;
 
     /// <summary>Forwards a request within the limit, or calls <paramref name="reject"/>.</summary>
-    public Task<T> RunAsync<T>(WriteRequest request, Func<Task<T>> forward, Func<T> reject)
+    public Task<T> RunAsync<T>(CommandRequest request, Func<Task<T>> forward, Func<T> reject)
     {
         int bytes = BytesOf(request);
         return (bytes > Write.LargeWriteBytes ? _large : _small).RunAsync(forward, reject, bytes);

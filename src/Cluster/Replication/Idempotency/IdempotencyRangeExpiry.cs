@@ -1,6 +1,7 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary;
 using Diststore.Cluster.Replication.Primary.Writes;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -99,6 +100,6 @@ internal sealed class IdempotencyRangeExpiry(
     {
         string key = isShortLived ? SystemKeys.ShortIdempotencyExpiredThrough : SystemKeys.IdempotencyExpiredThrough;
         byte[] value = IntegerValue.Format(through);
-        return writeScheduler.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(key, value))));
+        return writeScheduler.EnqueueAsync(new WaitingWrite(CommandRequest.Of(Transaction.Of(new Write(key, value)))));
     }
 }

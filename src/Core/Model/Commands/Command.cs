@@ -3,8 +3,8 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Model.Commands;
 
 /// <summary>
-/// A step of the state machine, which the primary evaluates against the newest state of its keys. Only the
-/// <see cref="ICommandEngine"/> knows what a command means. A command writes ordinary entries, so replication, caches
+/// A step of the state machine, which the primary evaluates against the newest state of its keys. The primary
+/// knows what a <see cref="Writes.Transaction"/> means, and the <see cref="ICommandEngine"/> all other commands. A command writes ordinary entries, so replication, caches
 /// and backups know nothing of commands.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.command")]
@@ -55,6 +55,12 @@ public abstract record Command
 
     /// <summary>The approximate memory of this command and of an entry for each key, in bytes.</summary>
     public virtual int SizeBytes => Entry.OverheadBytes + AllKeys.Sum(Entry.SizeOfKey);
+
+    /// <summary>Returns whether the value of one of the <see cref="ValueKeys"/> is worth reading ahead.</summary>
+    public virtual bool NeedsValueOf(EntryHeader live) => true;
+
+    /// <summary>Returns the command for a fence: with its keys, so that caches drop them, but without long values.</summary>
+    public virtual Command WithoutValues() => this;
 
     /// <summary>Returns the sum of the commands' <see cref="SizeBytes"/>.</summary>
     public static int SizeOf(Command[] commands) => commands.Sum(static command => command.SizeBytes);

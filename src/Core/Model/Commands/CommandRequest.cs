@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Model.Commands;
@@ -11,8 +12,8 @@ namespace Diststore.Core.Model.Commands;
 /// The commands of each client. Empty only for a probe, or for a confirmation: a request that only carries
 /// <paramref name="Confirmed"/>.
 /// </param>
-/// <param name="IdempotencyToken">A short-lived idempotency token; null for a query or a confirmation.</param>
-/// <param name="MaxBytes">The maximum length of each value.</param>
+/// <param name="IdempotencyToken">Identifies a write, so that it is done only once.</param>
+/// <param name="MaxBytes">The maximum length of each value, and of all values of a transaction.</param>
 /// <param name="ExpectedCost">
 /// The time that the request will probably take at the primary, if that is long; otherwise zero. Such requests wait in
 /// a separate queue. With zero, a query gets only a few milliseconds, and a costlier pipeline gets no results.
@@ -36,8 +37,10 @@ public sealed record CommandRequest(
     [property: Id(5)] bool IsLarge = false,
     [property: Id(6)] Guid? ReservationId = null,
     [property: Id(7)] bool NeedsKeyReports = false
-) : WriteRequest
+)
 {
+    /// <summary>The size in bytes above which a write, or its reply, travels between processes in chunks.</summary>
+    public const int MaxUnchunkedBytes = 8 << 20;
     /// <summary>
     /// The <see cref="ExpectedCost"/> of a query that is probably cheap, but may take as long as it needs.
     /// </summary>
@@ -46,14 +49,72 @@ public sealed record CommandRequest(
     /// <summary>The commands of all pipelines.</summary>
     public IEnumerable<Command> Commands => Pipelines.SelectMany(static pipeline => pipeline);
 
-    /// <inheritdoc/>
-    public override int SizeBytes => Pipelines.Sum(Command.SizeOf);
+    /// <summary>The approximate memory of this request, in bytes.</summary>
+    public int SizeBytes => Pipelines.Sum(Command.SizeOf);
 
-    /// <inheritdoc/>
-    public override bool HasScript => Commands.Any(static command => command.Cost == CostClass.Script);
+    /// <summary>True if a command is a script, or contains one.</summary>
+    public bool HasScript => Commands.Any(static command => command.Cost == CostClass.Script);
 
-    /// <inheritdoc/>
-    public override List<string> ListKeys() => Commands.SelectMany(static command => command.AllKeys).ToList();
+    /// <summary>True if an earlier attempt may still be on its way.</summary>
+    public bool IsRepeat => IdempotencyToken?.Attempt > Attempt.First;
+
+    /// <summary>
+    /// True if its clients can do without an idempotency record when those get scarce: HTTP clients without an idempotency
+    /// key. They then learn that an outcome is unknown, which is better than a refusal of every write.
+    /// </summary>
+    public bool IsRecordOptional =>
+        IdempotencyToken?.Fingerprint is null
+        && Pipelines is not []
+        && Array.TrueForAll(Pipelines, static pipeline => pipeline is [Transaction]);
+
+    /// <summary>True if the request travels in chunks, see <see cref="ITransport.CallInChunksAsync"/>.</summary>
+    public bool IsChunked => IsLarge || SizeBytes > MaxUnchunkedBytes;
+
+    /// <summary>Returns a request of one command.</summary>
+    public static CommandRequest Of(Command command, IdempotencyToken? token = null, long maxBytes = int.MaxValue) =>
+        new([[command]], token, maxBytes);
+
+    /// <summary>Returns the time for which a sender waits for the answer.</summary>
+    /// <param name="usual">The time for a short request. A chunked one gets it again for each 4 MiB.</param>
+    public TimeSpan TimeoutFrom(TimeSpan usual)
+    {
+        if (IsLarge)
+        {
+            return CallTimeouts.LargeCommand;
+        }
+
+        return IsChunked ? usual * (1 + (SizeBytes / Command.MaxBytes)) : usual;
+    }
+
+    /// <summary>Returns a new list of the keys that the request names, with duplicates.</summary>
+    public List<string> ListKeys()
+    {
+        List<string> keys = [with(capacity: Pipelines.Length + 1)];
+        foreach (Command[] pipeline in Pipelines)
+        {
+            foreach (Command command in pipeline)
+            {
+                keys.AddRange(command.AllKeys);
+            }
+        }
+
+        return keys;
+    }
+
+    /// <summary>Returns this request with another <see cref="IdempotencyToken.Position"/>.</summary>
+    public CommandRequest WithPosition(CommittedPosition? position) =>
+        this with { IdempotencyToken = IdempotencyToken! with { Position = position } };
+
+    /// <summary>Returns this request with another <see cref="IdempotencyToken.Attempt"/>.</summary>
+    public CommandRequest As(Attempt attempt) =>
+        this with { IdempotencyToken = IdempotencyToken! with { Attempt = attempt } };
+
+    /// <summary>Returns the request that fences this one.</summary>
+    public CommandRequest AsFence() =>
+        As(Attempt.Fence) with
+        {
+            Pipelines = Array.ConvertAll(Pipelines, static pipeline => Array.ConvertAll(pipeline, static one => one.WithoutValues())),
+        };
 }
 
 /// <summary>The result of a pipeline. A request has results only for the pipelines that fit into its batch.</summary>

@@ -57,7 +57,7 @@ public sealed class KeySpace
     private long _workAtClockReading;
     private long _readBytes; // by the current command
     private long _writtenBytes; // by the current command
-    private long _replacedBytes; // the former values of keys with a history
+    
     private int _eventBytes; // of Events
     private int _changedBeforeCommand; // entries
 
@@ -90,7 +90,7 @@ public sealed class KeySpace
     public long MaxCallReplyBytes => Math.Max(Limits.WrittenBytes, 2 * MaxValueBytes);
 
     /// <summary>The maximum length of a command's reply, in bytes.</summary>
-    public long MaxReplyBytes => MayRunAsLarge ? WriteRequest.MaxUnchunkedBytes : MaxCallReplyBytes;
+    public long MaxReplyBytes => MayRunAsLarge ? CommandRequest.MaxUnchunkedBytes : MaxCallReplyBytes;
 
     /// <summary>
     /// True if a command that exceeds a limit can run again as a large command. A write with a long reply then must,
@@ -135,9 +135,6 @@ public sealed class KeySpace
 
     /// <summary>The keys that have a history.</summary>
     internal PrefixSet HistoryKeys { get; init; }
-
-    /// <summary>True if the batch must end, because its history will have to keep so many former values.</summary>
-    internal bool HasReplacedEnough => _replacedBytes >= Command.MaxBytes;
 
     /// <summary>The flushes whose keys count as deleted, although the store still has some.</summary>
     internal PendingFlushes Flushes { get; set; } = PendingFlushes.None;
@@ -674,7 +671,7 @@ public sealed class KeySpace
     {
         if (replaced is not null && replaced.Version != PendingVersion && HistoryKeys.Contains(replaced.Key))
         {
-            _replacedBytes += replaced.ValueBytes;
+            
             UsedBytes += replaced.ValueBytes;
         }
     }

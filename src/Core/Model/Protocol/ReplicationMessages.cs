@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -8,7 +9,7 @@ namespace Diststore.Core.Model.Protocol;
 
 /// <summary>Asks the primary of an epoch to order a write.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.forwardedwrite")]
-public sealed record ForwardedWrite([property: Id(0)] long Epoch, [property: Id(1)] WriteRequest Request);
+public sealed record ForwardedWrite([property: Id(0)] long Epoch, [property: Id(1)] CommandRequest Request);
 
 /// <summary>The reply to a <see cref="ForwardedWrite"/>.</summary>
 /// <param name="Result">The result for the client.</param>

@@ -7,7 +7,8 @@ namespace Diststore.Core.Model.Writes;
 /// The system key of the request's idempotency record, see <see cref="SystemKeys.IdempotencyRecord"/>.
 /// </param>
 /// <param name="Fingerprint">
-/// The SHA-256 of the request, to detect a client that uses one idempotency key for two different requests.
+/// The SHA-256 of the request, to detect a client that uses one idempotency key for two different requests. Null
+/// for a random key. With a fingerprint, the request is one <see cref="Transaction"/>.
 /// </param>
 /// <param name="Lifetime">
 /// How long the client may repeat the request; null if the client did not state a lifetime.
@@ -25,7 +26,7 @@ namespace Diststore.Core.Model.Writes;
 [GenerateSerializer, Immutable, Alias("diststore.idempotencytoken")]
 public sealed record IdempotencyToken(
     [property: Id(0)] string Key,
-    [property: Id(1)] byte[] Fingerprint,
+    [property: Id(1)] byte[]? Fingerprint,
     [property: Id(2)] TimeSpan? Lifetime = null,
     [property: Id(3)] CommittedPosition? Position = null,
     [property: Id(4)] Attempt Attempt = Attempt.First,
@@ -42,4 +43,23 @@ public sealed record IdempotencyToken(
     /// soon. Other records stay for <c>NodeSettings.IdempotencyRetention</c>.
     /// </summary>
     public bool IsShortLived => Lifetime <= MaxShortLifetime;
+}
+
+/// <summary>The kinds of attempts of a request with an idempotency token.</summary>
+public enum Attempt
+{
+    /// <summary>No earlier attempt can take effect.</summary>
+    First = 0,
+
+    /// <summary>
+    /// An earlier attempt may still be on its way. The primary writes an idempotency record even if this attempt
+    /// changes nothing. Otherwise the earlier attempt could arrive later, and succeed.
+    /// </summary>
+    Repeat = 1,
+
+    /// <summary>
+    /// Like <see cref="Repeat"/>, but the primary evaluates no command. It returns the results of an earlier attempt, or
+    /// else none.
+    /// </summary>
+    Fence = 2,
 }

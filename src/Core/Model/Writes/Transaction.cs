@@ -1,10 +1,11 @@
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Model.Writes;
 
 /// <summary>
 /// Writes that are evaluated against one state and done together or not at all. They have consecutive sequences in one
-/// batch. A write of one key is a transaction too.
+/// batch. A write of one key is a transaction too. Its reply is a <see cref="TransactionReply"/>.
 /// </summary>
 /// <param name="Operations">The writes, at most one for each key.</param>
 /// <param name="Conditions">Conditions in addition to those of the operations.</param>
@@ -12,21 +13,12 @@ namespace Diststore.Core.Model.Writes;
 /// True if this is a write of one key. Deleting a key that does not exist then gives
 /// <see cref="WriteOutcome.NotFound"/>.
 /// </param>
-/// <param name="IdempotencyToken">Identifies the request, so that a repeated request is done only once.</param>
-/// <param name="MaxBytes">
-/// The limit in bytes for the total size of two kinds of values: those that the written keys have after the
-/// transaction, and those in conditions. So the existing value of a key in a <see cref="WriteKind.Touch"/> counts too.
-/// </param>
-/// <param name="Writer">The name of the client's access token, for the history; null without a token.</param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(
     [property: Id(0)] Write[] Operations,
     [property: Id(1)] KeyCondition[] Conditions,
-    [property: Id(2)] bool IsSingleKey = false,
-    [property: Id(3)] IdempotencyToken? IdempotencyToken = null,
-    [property: Id(4)] long MaxBytes = long.MaxValue,
-    [property: Id(5)] string? Writer = null
-) : WriteRequest
+    [property: Id(2)] bool IsSingleKey = false
+) : Command
 {
     /// <summary>The maximum number of operations.</summary>
     public const int MaxOperations = 256;
@@ -34,28 +26,64 @@ public sealed record Transaction(
     /// <summary>The maximum number of conditions. An idempotency record stores an index in one byte.</summary>
     public const int MaxConditions = 256;
 
-    /// <inheritdoc/>
-    public override int SizeBytes => Operations.Sum(static operation => operation.SizeBytes) + Conditions.Sum(SizeOf);
+    private const int MaxContentTypeLength = 255;
 
     /// <inheritdoc/>
-    public override List<string> ListKeys() =>
-        [
-            .. Operations.Select(static operation => operation.Key),
-            .. Conditions.Select(static condition => condition.Key),
-        ];
+    public override string[] AllKeys =>
+        field ??= [.. Operations.Select(static one => one.Key), .. Conditions.Select(static one => one.Key)];
 
     /// <inheritdoc/>
-    public override Transaction[] ListTransactions() => [this];
+    public override string[] ValueKeys =>
+        field ??= Operations is [{ Kind: WriteKind.PutOrDelete }] && Conditions is []
+            ? []
+            :
+            [
+                .. Operations.Where(static one => one.Kind != WriteKind.PutOrDelete).Select(static one => one.Key),
+                .. Conditions.Where(static one => one.Value is not null).Select(static one => one.Key),
+            ];
 
-    /// <summary>Returns whether an operation is a <see cref="WriteKind.Touch"/>.</summary>
-    public bool HasTouch() => Array.Exists(Operations, static operation => operation.Kind == WriteKind.Touch);
+    /// <inheritdoc/>
+    public override CostClass Cost => CostClass.Light;
+
+    /// <inheritdoc/>
+    public override int SizeBytes =>
+        Operations.Sum(static one => one.SizeBytes)
+        + Conditions.Sum(static one => Entry.SizeOfKey(one.Key) + (one.Value?.Length ?? 0));
+
+    /// <summary>True if the transaction is well-formed, apart from its keys.</summary>
+    public bool IsWellFormed =>
+        Operations.Length <= MaxOperations
+        && Conditions.Length <= MaxConditions
+        && (Operations.Length == 1 || (!IsSingleKey && Operations.CountBy(static one => one.Key).Count() == Operations.Length))
+        && Array.TrueForAll(Operations, IsValidOperation)
+        && Array.TrueForAll(Conditions, static one => one.Condition is not null && HasVersions(one.Condition));
 
     /// <summary>Creates a write of one key.</summary>
-    public static Transaction Of(Write write, IdempotencyToken? token = null) =>
-        new([write], Conditions: [], IsSingleKey: true, token);
+    public static Transaction Of(Write write) => new([write], Conditions: [], IsSingleKey: true);
 
-    private static int SizeOf(KeyCondition condition) =>
-        Entry.SizeOfKey(condition.Key) + (condition.Value?.Length ?? 0);
+    /// <summary>A value of another length equals no condition, and a long one is no number.</summary>
+    public override bool NeedsValueOf(EntryHeader live) =>
+        Conditions.Any(one => one.Key == live.Key && one.Value?.Length == live.ValueBytes)
+        || Operations.Any(one =>
+            one.Key == live.Key
+            && (one.Kind == WriteKind.Touch || (one.Kind == WriteKind.Add && live.ValueBytes <= IntegerValue.MaxBytes))
+        );
+
+    /// <inheritdoc/>
+    public override Command WithoutValues() =>
+        this with
+        {
+            Operations = Array.ConvertAll(Operations, static one => one.Value is null ? one : one with { Value = [] }),
+        };
+
+    private static bool IsValidOperation(Write operation) =>
+        operation.ContentType is not { Length: > MaxContentTypeLength }
+        && !operation.ContentType.AsSpan().ContainsAnyExceptInRange(' ', '~')
+        && HasVersions(operation.Condition)
+        && !(operation.TimeToLive < TimeSpan.Zero || operation.TimeToLive > Write.MaxTimeToLive);
+
+    private static bool HasVersions(Condition? condition) =>
+        condition is not ({ IfMatch.Versions: null } or { IfNoneMatch.Versions: null });
 }
 
 /// <summary>A condition of a transaction. Its key need not be one that the transaction writes.</summary>

@@ -65,13 +65,13 @@ public enum WriteOutcome
     PositionExpired = 15,
 
     /// <summary>
-    /// The remaining room for idempotency records is kept for other requests. Nothing was done, and the sender of this
-    /// <see cref="TransactionGroup"/> sends it without a token.
+    /// The remaining room for idempotency records is kept for other requests. Nothing was done, and the sender
+    /// sends the request without a token, see <see cref="CommandRequest.IsRecordOptional"/>.
     /// </summary>
     RecordsScarce = 16,
 }
 
-/// <summary>The result of a write.</summary>
+/// <summary>The result of a request, or of one <see cref="Transaction"/> in it.</summary>
 /// <param name="Outcome">The outcome.</param>
 /// <param name="Version">The version that the write created, if it is acknowledged.</param>
 /// <param name="Node">The node that answered the caller.</param>
@@ -96,7 +96,7 @@ public enum WriteOutcome
 /// </param>
 /// <param name="Primary">The incarnation id of the primary, if it has evaluated the write.</param>
 /// <param name="IsBehindLargeWrite">True if the primary is busy because a large command runs.</param>
-/// <param name="Transactions">The outcomes within a <see cref="TransactionGroup"/>, if it was evaluated.</param>
+/// <param name="FoundNoPrimary">True if nothing was done because the request has reached no primary.</param>
 [GenerateSerializer, Immutable, Alias("diststore.writeresult")]
 public readonly record struct WriteResult(
     [property: Id(0)] WriteOutcome Outcome,
@@ -111,19 +111,22 @@ public readonly record struct WriteResult(
     [property: Id(9)] CommittedPosition? Committed = null,
     [property: Id(10)] Guid Primary = default,
     [property: Id(11)] bool IsBehindLargeWrite = false,
-    [property: Id(12)] TransactionOutcome[]? Transactions = null
+    [property: Id(12)] bool FoundNoPrimary = false
 )
 {
     /// <summary>True if the write is acknowledged.</summary>
     public bool IsAcknowledged =>
         Outcome is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
 
-    /// <summary>Returns the result of a transaction of a group; null if the primary has not evaluated it.</summary>
-    public WriteResult? OfTransaction(int index) =>
-        Transactions?.ElementAtOrDefault(index) is { } own
-            ? new WriteResult(own.Outcome, own.Version, Node, own.Detail, Timeline, own.Results, own.Failed, IsReplay)
-            {
-                Committed = Committed,
-            }
-            : null;
+    /// <summary>
+    /// Returns the result of the transaction that is the pipeline with this index. If the request was refused, or the
+    /// transaction was not evaluated, the result says so.
+    /// </summary>
+    public WriteResult OfTransaction(int index = 0) =>
+        Pipelines?.ElementAtOrDefault(index) switch
+        {
+            { Results: [var own] } => TransactionReply.Read(own.Reply!, this),
+            var left when IsAcknowledged => this with { Outcome = WriteOutcome.Unavailable, Detail = left?.WaitReason },
+            _ => this,
+        };
 }

@@ -1,5 +1,6 @@
 using Diststore.Cluster.Caching;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
@@ -121,7 +122,7 @@ public sealed class CachedListingsTests
     private void Happen(string what)
     {
         var next = new LogPosition(1, _sequence + 1);
-        var write = Transaction.Of(new Write("flags/b", [1]));
+        CommandRequest write = new Write("flags/b", [1]).AsRequest();
         var reset = new InvalidationPage(Timeline, [], next, IsComplete: true, RequiresReset: true, TimeSpan.Zero);
         Action happen = what switch
         {
@@ -130,14 +131,13 @@ public sealed class CachedListingsTests
             "a poll of a key behind the page" => () => Poll("flags/z"),
             "a datagram" => () => _cache.OnChanged(new ChangedKey("flags/b", next)),
             "an own write" => () =>
-                _cache.OnWritten(write, new WriteResult(WriteOutcome.Created, next, ""), TimeSpan.Zero),
+                _cache.OnWritten(write, new WriteResult(WriteOutcome.Created, next, "").AsResultOfRequest(), TimeSpan.Zero),
             "a failed condition" => () =>
                 _cache.OnWritten(
                     write,
                     new WriteResult(WriteOutcome.ConditionFailed, default, "")
                     {
-                        Committed = new(Timeline, next.Sequence),
-                    },
+                        Committed = new(Timeline, next.Sequence), }.AsResultOfRequest(),
                     TimeSpan.Zero
                 ),
             "a reset" => () => _cache.Advance(_cache.CurrentState, reset, FreshnessTimestamp.Now(_time)),

@@ -52,19 +52,19 @@ public sealed class BatchBuilderTests
             Hold("n", held, expiresAt: Now.AddHours(1));
         }
 
-        (WriteEvaluation evaluation, Batch? batch) = Evaluate(
+        (WriteResult evaluation, Batch? batch) = Evaluate(
             Transaction.Of(Add("n", by) with { TimeToLive = TimeSpan.FromMinutes(1) })
         );
 
         if (problem is not null)
         {
-            Assert.Equal(WriteOutcome.Conflict, evaluation.Status);
+            Assert.Equal(WriteOutcome.Conflict, evaluation.Outcome);
             Assert.Contains(problem, evaluation.Detail, StringComparison.Ordinal);
             Assert.Null(batch);
             return;
         }
 
-        Assert.Equal(held is null ? WriteOutcome.Created : WriteOutcome.Replaced, evaluation.Status);
+        Assert.Equal(held is null ? WriteOutcome.Created : WriteOutcome.Replaced, evaluation.Outcome);
         Assert.Equal(sum, $"{Assert.Single(evaluation.Results!).Number}");
         Entry entry = Assert.Single(batch!.WholeEntries());
         Assert.Equal(sum, Encoding.ASCII.GetString(entry.Value!));
@@ -77,9 +77,9 @@ public sealed class BatchBuilderTests
     {
         Hold("k", "value", expiresAt: Now.AddHours(1));
 
-        (WriteEvaluation evaluation, Batch? batch) = Evaluate(Transaction.Of(Touch("k", TimeSpan.FromMinutes(5))));
+        (WriteResult evaluation, Batch? batch) = Evaluate(Transaction.Of(Touch("k", TimeSpan.FromMinutes(5))));
         Entry entry = Assert.Single(batch!.WholeEntries());
-        Assert.Equal(WriteOutcome.Replaced, evaluation.Status);
+        Assert.Equal(WriteOutcome.Replaced, evaluation.Outcome);
         Assert.Equal(
             ("value", "text/x", new LogPosition(Epoch, 11)),
             (Encoding.ASCII.GetString(entry.Value!), entry.Format.ContentType, entry.Version)
@@ -92,7 +92,7 @@ public sealed class BatchBuilderTests
             moment,
             Evaluate(Transaction.Of(Touch("k", null) with { ExpiresAt = moment })).Batch!.Entries[0].ExpiresAt
         );
-        Assert.Equal(WriteOutcome.NotFound, Evaluate(Transaction.Of(Touch("none", null))).Evaluation.Status);
+        Assert.Equal(WriteOutcome.NotFound, Evaluate(Transaction.Of(Touch("none", null))).Evaluation.Outcome);
     }
 
     [Fact]
@@ -101,7 +101,7 @@ public sealed class BatchBuilderTests
         Hold("a", "1");
         Hold("gone", "x");
         Hold("t", "kept");
-        (WriteEvaluation evaluation, Batch? batch) = Evaluate(
+        (WriteResult evaluation, Batch? batch) = Evaluate(
             new Transaction(
                 [
                     new Write("new", [1]),
@@ -118,7 +118,7 @@ public sealed class BatchBuilderTests
             )
         );
 
-        Assert.Equal(WriteOutcome.Done, evaluation.Status);
+        Assert.Equal(WriteOutcome.Done, evaluation.Outcome);
         Assert.Equal(["new", "gone", "a", "t"], batch!.Entries.Select(static entry => entry.Key));
         Assert.Equal([11, 12, 13, 14], batch.Entries.Select(static entry => entry.Version.Sequence));
         Assert.Equal([11, 12, 0, 13, 14], evaluation.Results!.Select(static result => result.Version.Sequence));
@@ -152,11 +152,11 @@ public sealed class BatchBuilderTests
         );
         Refused(
             WriteOutcome.TooLarge,
-            new Transaction([new Write("a", new byte[6]), Touch("text", null)], [], MaxBytes: 14),
+            CommandRequest.Of(new Transaction([new Write("a", new byte[6]), Touch("text", null)], []), maxBytes: 14),
             "15 bytes"
         );
 
-        WriteEvaluation failed = Refused(
+        WriteResult failed = Refused(
             WriteOutcome.ConditionFailed,
             new Transaction(
                 [new Write("a", [1])],
@@ -178,9 +178,9 @@ public sealed class BatchBuilderTests
         Refused(WriteOutcome.OverQuota, new Transaction([new Write("text", null), new Write("a", new byte[5])], []));
         Refused(WriteOutcome.OverQuota, Transaction.Of(Add("text", 1)));
         Assert.All([Add("text", -1), Touch("text", null), new Write("text", [1])], write =>
-            Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(write)).Evaluation.Status)
+            Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(write)).Evaluation.Outcome)
         );
-        Assert.Equal(WriteOutcome.Done, Evaluate(new Transaction([new Write("text", null)], [])).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Done, Evaluate(new Transaction([new Write("text", null)], [])).Evaluation.Outcome);
     }
 
     [Fact]
@@ -189,13 +189,13 @@ public sealed class BatchBuilderTests
         Hold("lease", "node-1");
         var guarded = new Transaction([new Write("job", [1])], [KeyCondition.HasValue("lease", "node-1"u8.ToArray())]);
 
-        Assert.Equal(WriteOutcome.Done, Evaluate(guarded).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Done, Evaluate(guarded).Evaluation.Outcome);
         Evaluate(Transaction.Of(Touch("lease", TimeSpan.FromMinutes(5))));
-        Assert.Equal(WriteOutcome.Done, Evaluate(guarded).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Done, Evaluate(guarded).Evaluation.Outcome);
         Hold("lease", "node-2");
         Assert.Equal([0], Refused(WriteOutcome.ConditionFailed, guarded).Failed!);
         Hold("lease", "node-1", expiresAt: Now);
-        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(guarded).Evaluation.Status);
+        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(guarded).Evaluation.Outcome);
         Refused(
             WriteOutcome.ConditionFailed,
             new Transaction([new Write("job", [1])], [KeyCondition.HasValue("none", [])])
@@ -209,34 +209,33 @@ public sealed class BatchBuilderTests
         Hold("b", "123456");
         var request = new Transaction(
             [new Write("k", new byte[3])],
-            [KeyCondition.HasValue("a", "12345"u8.ToArray()), KeyCondition.HasValue("b", [1])],
-            MaxBytes: 8
+            [KeyCondition.HasValue("a", "12345"u8.ToArray()), KeyCondition.HasValue("b", [1])]
         );
 
-        Assert.Equal(["a"], BatchPlanner.KeysWithNeededValues([new WaitingWrite(request, Instruments)], _newest));
+        Assert.Equal(["a"], BatchPlanner.KeysWithNeededValues([Waiting(request)], _newest));
         Transaction met = request with { Conditions = request.Conditions[..1] };
         Assert.Equal(
             met.SizeBytes + 1,
             (met with { Conditions = [KeyCondition.HasValue("a", new byte[6])] }).SizeBytes
         );
-        Assert.Equal(WriteOutcome.Done, Evaluate(met).Evaluation.Status);
-        Refused(WriteOutcome.TooLarge, met with { MaxBytes = 7 }, "8 bytes");
+        Assert.Equal(WriteOutcome.Done, Evaluate(CommandRequest.Of(met, maxBytes: 8)).Evaluation.Outcome);
+        Refused(WriteOutcome.TooLarge, CommandRequest.Of(met, maxBytes: 7), "8 bytes");
     }
 
     [Fact]
     public void A_transaction_without_operations_returns_the_end_of_the_log()
     {
-        (WriteEvaluation evaluation, Batch? batch) = Evaluate(
+        (WriteResult evaluation, Batch? batch) = Evaluate(
             new Transaction([], [new KeyCondition("k", Condition.Absent)])
         );
-        Assert.Equal((WriteOutcome.Done, Before, false), (evaluation.Status, evaluation.Version, evaluation.Wrote));
+        Assert.Equal((WriteOutcome.Done, Before), (evaluation.Outcome, evaluation.Version));
         Assert.Null(batch);
     }
 
     [Fact]
     public void A_request_sees_the_writes_of_earlier_ones_in_the_batch()
     {
-        BatchBuilder builder = NewBuilder();
+        (BatchBuilder builder, KeySpace keys) = NewBuilder();
         string[] outcomes =
         [
             .. new[]
@@ -249,12 +248,12 @@ public sealed class BatchBuilderTests
                 new Write("n", [0]),
                 Add("n", 1),
             }
-                .Select(write => new WaitingWrite(Transaction.Of(write), Instruments))
+                .Select(static write => Waiting(Transaction.Of(write)))
                 .Select(write =>
                 {
                     write.Keys.ToList().ForEach(key => _newest.TryAdd(key, default));
-                    WriteEvaluation evaluation = builder.Evaluate(write);
-                    return $"{evaluation.Status} {evaluation.Results?[0].Number}".Trim();
+                    WriteResult evaluation = Evaluate(write, builder, keys);
+                    return $"{evaluation.Outcome} {evaluation.Results?[0].Number}".Trim();
                 }),
         ];
         Assert.Equal(["Created 1", "Replaced 3", "Deleted", "NotFound", "Created 7", "Replaced", "Conflict"], outcomes);
@@ -265,10 +264,10 @@ public sealed class BatchBuilderTests
     public void An_expired_entry_gets_a_tombstone_before_it_counts_as_absent()
     {
         Hold("old", "5", expiresAt: Now);
-        (WriteEvaluation evaluation, Batch? batch) = Evaluate(
+        (WriteResult evaluation, Batch? batch) = Evaluate(
             new Transaction([Add("old", 1)], [new KeyCondition("old", Condition.Absent)])
         );
-        Assert.Equal(WriteOutcome.Done, evaluation.Status);
+        Assert.Equal(WriteOutcome.Done, evaluation.Outcome);
         Assert.Equal([true, false], batch!.Entries.Select(static entry => entry.IsTombstone));
         Assert.Equal("1", Encoding.ASCII.GetString(batch.WholeEntries()[1].Value!));
     }
@@ -277,45 +276,41 @@ public sealed class BatchBuilderTests
     public void A_repeated_request_is_done_once_and_gets_the_stored_outcome()
     {
         IdempotencyToken token = Token(1);
-        Transaction request = new(
-            [Add("n", 5), new Write("absent", null)],
-            [new KeyCondition("n", Condition.Absent)],
-            IdempotencyToken: token
-        );
-        (WriteEvaluation first, Batch? batch) = Evaluate(request);
+        var request = CommandRequest.Of(new Transaction([Add("n", 5), new Write("absent", null)], [new KeyCondition("n", Condition.Absent)]), token);
+        (WriteResult first, Batch? batch) = Evaluate(request);
         Assert.Equal(["n", token.Key], batch!.Entries.Select(static entry => entry.Key));
 
         // Its condition no longer holds and the quota is reached, but it was done before.
         _limits = new StoreUsage(WriteRefusal.QuotaReached, new(IsFull: true, ExpiredThrough: 11), default);
-        (WriteEvaluation again, Batch? nothing) = Evaluate(request);
+        (WriteResult again, Batch? nothing) = Evaluate(request);
         Assert.Null(nothing);
         Assert.True(again.IsReplay);
-        Assert.False(again.Wrote);
-        Assert.Equal((first.Status, first.Version), (again.Status, again.Version));
+        
+        Assert.Equal((first.Outcome, first.Version), (again.Outcome, again.Version));
         Assert.Equal(first.Results!, again.Results!);
 
-        Transaction other = request with { IdempotencyToken = token with { Fingerprint = new byte[32] } };
-        Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
+        CommandRequest other = request with { IdempotencyToken = token with { Fingerprint = new byte[32] } };
+        Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Outcome);
     }
 
     [Fact]
     public void After_its_record_has_expired_a_request_is_done_again_only_with_a_later_position()
     {
-        Transaction request = Transaction.Of(Add("n", 5), Token(1));
+        CommandRequest request = Add("n", 5).AsRequest(Token(1));
         Evaluate(request);
         _limits = new StoreUsage(WriteRefusal.None, new(IsFull: false, ExpiredThrough: 12), default);
 
         Refused(WriteOutcome.PositionExpired, request);
         Refused(WriteOutcome.PositionExpired, request.WithPosition(new(Guid.Empty, 11)));
-        WriteEvaluation again = Evaluate(request.WithPosition(new(Guid.Empty, 12))).Evaluation;
-        Assert.Equal((WriteOutcome.Replaced, 10L, false), (again.Status, again.Results![0].Number, again.IsReplay));
+        WriteResult again = Evaluate(request.WithPosition(new(Guid.Empty, 12))).Evaluation;
+        Assert.Equal((WriteOutcome.Replaced, 10L, false), (again.Outcome, again.Results![0].Number, again.IsReplay));
     }
 
     [Fact]
     public void A_request_of_another_timeline_or_without_a_position_is_refused_as_expired_unless_it_has_a_record()
     {
-        Transaction request = Transaction.Of(Add("n", 5), Token(1));
-        WriteRequest foreign = request.WithPosition(new(Guid.NewGuid(), Before.Sequence));
+        CommandRequest request = Add("n", 5).AsRequest(Token(1));
+        CommandRequest foreign = request.WithPosition(new(Guid.NewGuid(), Before.Sequence));
         Refused(WriteOutcome.PositionExpired, foreign);
         Refused(WriteOutcome.PositionExpired, request.WithPosition(null));
 
@@ -327,11 +322,11 @@ public sealed class BatchBuilderTests
     public void A_refused_repeat_is_recorded_so_that_its_first_attempt_cannot_succeed_later()
     {
         KeyCondition[] conditions = [new("n", Condition.Absent), new("k", Condition.Exists)];
-        var first = new Transaction([Add("n", 5)], conditions, IdempotencyToken: Token(1));
-        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(first.As(Attempt.Repeat)).Evaluation.Status);
+        var first = CommandRequest.Of(new Transaction([Add("n", 5)], conditions), Token(1));
+        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(first.As(Attempt.Repeat)).Evaluation.Outcome);
         Hold("k", "1");
 
-        WriteEvaluation late = Refused(WriteOutcome.ConditionFailed, first);
+        WriteResult late = Refused(WriteOutcome.ConditionFailed, first);
 
         Assert.True(late.IsReplay);
         Assert.Equal([1], late.Failed!);
@@ -341,7 +336,7 @@ public sealed class BatchBuilderTests
     public void At_the_limit_of_records_a_repeat_is_not_refused_for_its_condition()
     {
         _limits = new StoreUsage(WriteRefusal.None, new(IsFull: true, ExpiredThrough: 0), default);
-        Transaction first = Transaction.Of(new Write("k", [1], Condition: Condition.Exists), Token(1));
+        CommandRequest first = new Write("k", [1], Condition: Condition.Exists).AsRequest(Token(1));
 
         Refused(WriteOutcome.Busy, first.As(Attempt.Repeat));
     }
@@ -349,29 +344,29 @@ public sealed class BatchBuilderTests
     [Fact]
     public void A_first_attempt_without_writes_is_not_replayed()
     {
-        Transaction refused = Transaction.Of(new Write("k", [1], Condition: Condition.Exists), Token(2));
-        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(refused).Evaluation.Status);
+        CommandRequest refused = new Write("k", [1], Condition: Condition.Exists).AsRequest(Token(2));
+        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(refused).Evaluation.Outcome);
         Hold("k", "1");
-        Assert.Equal(WriteOutcome.Replaced, Evaluate(refused).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Replaced, Evaluate(refused).Evaluation.Outcome);
     }
 
     [Fact]
     public void At_the_limit_of_idempotency_records_only_requests_with_a_key_are_refused()
     {
         _limits = new StoreUsage(WriteRefusal.None, new(IsFull: true, ExpiredThrough: 0), default);
-        Assert.Equal(WriteOutcome.Busy, Evaluate(Transaction.Of(Add("n", 5), Token(1))).Evaluation.Status);
-        Assert.Equal(WriteOutcome.Created, Evaluate(Transaction.Of(Add("n", 5))).Evaluation.Status);
-        Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), ShortToken(2))).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Busy, Evaluate(Add("n", 5).AsRequest(Token(1))).Evaluation.Outcome);
+        Assert.Equal(WriteOutcome.Created, Evaluate(Transaction.Of(Add("n", 5))).Evaluation.Outcome);
+        Assert.Equal(WriteOutcome.Replaced, Evaluate(Add("n", 5).AsRequest(ShortToken(2))).Evaluation.Outcome);
 
         _limits = new StoreUsage(WriteRefusal.None, default, new(IsFull: true, ExpiredThrough: 0));
-        Assert.Equal(WriteOutcome.Busy, Evaluate(Transaction.Of(Add("n", 5), ShortToken(3))).Evaluation.Status);
-        Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), Token(1))).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Busy, Evaluate(Add("n", 5).AsRequest(ShortToken(3))).Evaluation.Outcome);
+        Assert.Equal(WriteOutcome.Replaced, Evaluate(Add("n", 5).AsRequest(Token(1))).Evaluation.Outcome);
     }
 
     [Fact]
     public void Short_lived_records_have_their_own_keys_and_expiry()
     {
-        Transaction request = Transaction.Of(Add("n", 5), ShortToken(1));
+        CommandRequest request = Add("n", 5).AsRequest(ShortToken(1));
         string key = Assert
             .Single(Evaluate(request).Batch!.Entries, static entry => SystemKeys.IsShortIdempotencyRecord(entry.Key))
             .Key;
@@ -383,12 +378,12 @@ public sealed class BatchBuilderTests
             new(IsFull: false, ExpiredThrough: 11)
         );
         Assert.True(Evaluate(request).Evaluation.IsReplay);
-        Transaction other = request with { IdempotencyToken = ShortToken(1) with { Fingerprint = new byte[32] } };
-        Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
+        CommandRequest other = request with { IdempotencyToken = ShortToken(1) with { Fingerprint = new byte[32] } };
+        Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Outcome);
 
         _limits = new StoreUsage(WriteRefusal.None, default, new(IsFull: false, ExpiredThrough: 12));
         Refused(WriteOutcome.PositionExpired, request);
-        Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), Token(2))).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Replaced, Evaluate(Add("n", 5).AsRequest(Token(2))).Evaluation.Outcome);
     }
 
     [Fact]
@@ -398,7 +393,7 @@ public sealed class BatchBuilderTests
         {
             Lifetime = IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(1),
         };
-        Assert.Contains(Evaluate(Transaction.Of(Add("n", 5), token)).Batch!.Entries, entry => entry.Key == token.Key);
+        Assert.Contains(Evaluate(Add("n", 5).AsRequest(token)).Batch!.Entries, entry => entry.Key == token.Key);
     }
 
     [Theory]
@@ -421,15 +416,13 @@ public sealed class BatchBuilderTests
                             i % 2 == 0 ? -i : null
                         )),
                 ];
-        var evaluation = new WriteEvaluation(status, new LogPosition(4, 5), Wrote: true, many);
-        byte[] fingerprint = Token(9).Fingerprint;
+        byte[] reply = TransactionReply.Of(new WriteResult(status, new LogPosition(4, 5), Node: "", Results: many));
+        IdempotencyToken token = isShort ? ShortToken(9) : Token(9);
 
-        WriteEvaluation replayed = IdempotencyRecord.Replay(
-            IdempotencyRecord.Of(evaluation, fingerprint, isShort),
-            fingerprint
-        );
+        byte[] record = IdempotencyRecord.Of(token, [new PipelineResult([new(CommandStatus.Ok, reply)], Versions: [])]);
+        WriteResult replayed = ResultOf(IdempotencyRecord.Replay(record, token.Fingerprint));
 
-        Assert.Equal((status, new LogPosition(4, 5), true), (replayed.Status, replayed.Version, replayed.IsReplay));
+        Assert.Equal((status, new LogPosition(4, 5), true), (replayed.Outcome, replayed.Version, replayed.IsReplay));
         Assert.Equal(many, replayed.Results);
     }
 
@@ -452,35 +445,32 @@ public sealed class BatchBuilderTests
         Hold("long", new string('x', 900_000));
         WaitingWrite[] touches =
         [
-            .. Enumerable.Range(0, 3).Select(_ => new WaitingWrite(Transaction.Of(Touch("long", null)), Instruments)),
+            .. Enumerable.Range(0, 3).Select(_ => Waiting(Transaction.Of(Touch("long", null)))),
         ];
         Assert.Equal(1, BatchPlanner.CountFitting(touches, _newest, Now));
-
-        // A later request may touch a value that an earlier one of the batch writes.
-        _newest["k"] = default;
-        WaitingWrite[] stored =
-        [
-            new(Transaction.Of(new Write("k", new byte[500_000])), Instruments),
-            new(Transaction.Of(Touch("k", null)), Instruments),
-            new(Transaction.Of(Touch("k", null)), Instruments),
-        ];
-        Assert.Equal(2, BatchPlanner.CountFitting(stored, _newest, Now));
     }
 
     [Fact]
-    public void A_request_that_is_too_large_is_refused_without_reading_values()
+    public void A_batch_ends_when_touches_have_written_enough_of_a_value_from_the_same_batch()
     {
-        Hold("long", new string('x', 900_000));
-        var request = new Transaction([Touch("long", null)], [], IdempotencyToken: Token(1), MaxBytes: 800_000);
-        var pending = new WaitingWrite(request, Instruments);
-        Assert.Equal([Token(1).Key], BatchPlanner.KeysWithNeededValues([pending], _newest));
-        Assert.Equal(WriteOutcome.TooLarge, Evaluate(request).Evaluation.Status);
+        Write[] writes = [new("k", new byte[Command.MaxBytes / 2]), Touch("k", null), Touch("k", null)];
+        List<WaitingWrite> waiting = [.. writes.Select(static write => Waiting(Transaction.Of(write)))];
+        _newest["k"] = default;
+        (BatchBuilder builder, KeySpace keys) = NewBuilder();
 
-        // An earlier request of the batch may write a shorter value.
-        Assert.Equal(
-            [Token(1).Key, "long", Token(1).Key, "long"],
-            BatchPlanner.KeysWithNeededValues([pending, pending], _newest)
-        );
+        builder.Evaluate(waiting, TestWrites.EvaluatorOn(keys));
+
+        Assert.Equal([true, true, false], waiting.Select(static write => write.Evaluation is not null));
+    }
+
+    [Fact]
+    public void A_request_reads_a_bounded_amount_of_values_ahead()
+    {
+        Hold("a", new string('x', Command.MaxBytes - 1));
+        Hold("b", "12");
+        WaitingWrite pending = Waiting(new Transaction([Touch("a", null), Touch("b", null)], []));
+
+        Assert.Equal(["a"], BatchPlanner.KeysWithNeededValues([pending], _newest));
     }
 
     [Fact]
@@ -491,11 +481,7 @@ public sealed class BatchBuilderTests
             .. Enumerable
                 .Range(0, 20)
                 .Select(i => new WaitingWrite(
-                    new Transaction(
-                        [.. Enumerable.Range(0, 40).Select(k => new Write($"{i}-{k}", [1]))],
-                        [],
-                        IdempotencyToken: Token(i)
-                    ),
+                    CommandRequest.Of(new Transaction([.. Enumerable.Range(0, 40).Select(k => new Write($"{i}-{k}", [1]))], []), Token(i)),
                     Instruments
                 )),
         ];
@@ -545,17 +531,32 @@ public sealed class BatchBuilderTests
             new Entry(key, Encoding.ASCII.GetBytes(value), "text/x", new LogPosition(1, 1), expiresAt)
         );
 
-    private BatchBuilder NewBuilder()
+    private static WaitingWrite Waiting(Transaction transaction) => new(CommandRequest.Of(transaction), Instruments);
+
+    private static WriteResult ResultOf(WriteEvaluation evaluation) =>
+        new WriteResult(evaluation.Status, evaluation.Version, Node: "", evaluation.Detail, IsReplay: evaluation.IsReplay, Pipelines: evaluation.Pipelines).OfTransaction();
+
+    private static WriteResult Evaluate(WaitingWrite write, BatchBuilder builder, KeySpace keys)
+    {
+        builder.Evaluate([write], TestWrites.EvaluatorOn(keys));
+        return ResultOf(write.Evaluation!);
+    }
+
+    private (WriteResult Evaluation, Batch? Batch) Evaluate(Transaction transaction) => Evaluate(CommandRequest.Of(transaction));
+
+    private WriteResult Refused(WriteOutcome status, Transaction transaction, string detail = "") => Refused(status, CommandRequest.Of(transaction), detail);
+
+    private (BatchBuilder Builder, KeySpace Keys) NewBuilder()
     {
         var keys = new KeySpace(_newest, Now, TimeProvider.System, new Random(0))
         {
             FirstPosition = new LogPosition(Epoch, Before.Sequence + 1),
             GrowthRefusal = _limits.GrowthRefusal,
         };
-        return new BatchBuilder(keys, Before, _limits);
+        return (new BatchBuilder(keys, Before, _limits), keys);
     }
 
-    private (WriteEvaluation Evaluation, Batch? Batch) Evaluate(WriteRequest transaction)
+    private (WriteResult Evaluation, Batch? Batch) Evaluate(CommandRequest transaction)
     {
         var pending = new WaitingWrite(transaction, Instruments);
         foreach (string key in pending.Keys)
@@ -563,14 +564,14 @@ public sealed class BatchBuilderTests
             _newest.TryAdd(key, default);
         }
 
-        BatchBuilder builder = NewBuilder();
-        return (builder.Evaluate(pending), builder.ToBatch());
+        (BatchBuilder builder, KeySpace keys) = NewBuilder();
+        return (Evaluate(pending, builder, keys), builder.ToBatch());
     }
 
-    private WriteEvaluation Refused(WriteOutcome status, WriteRequest transaction, string detail = "")
+    private WriteResult Refused(WriteOutcome status, CommandRequest transaction, string detail = "")
     {
-        (WriteEvaluation evaluation, Batch? batch) = Evaluate(transaction);
-        Assert.Equal(status, evaluation.Status);
+        (WriteResult evaluation, Batch? batch) = Evaluate(transaction);
+        Assert.Equal(status, evaluation.Outcome);
         Assert.Contains(detail, evaluation.Detail ?? "", StringComparison.Ordinal);
         Assert.Null(batch);
         return evaluation;

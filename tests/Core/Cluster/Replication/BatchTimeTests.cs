@@ -43,7 +43,7 @@ public sealed class BatchTimeTests : IAsyncLifetime, ICommandEngine, ICommandThr
         _evaluated++;
         if (_evaluated == _otherWriteArrivesAt)
         {
-            _otherWrite = SendAsync(Transaction.Of(new Write("key", [2])));
+            _otherWrite = SendAsync(new Write("key", [2]).AsRequest());
 
             // The node handles calls in their order, so it has queued the write when it answers the ping.
             _node.Calls.Peer.PingAsync(write: false).GetAwaiter().GetResult();
@@ -89,7 +89,7 @@ public sealed class BatchTimeTests : IAsyncLifetime, ICommandEngine, ICommandThr
     private static Command[] Pipeline(CostClass cost, int length) =>
         [.. Enumerable.Repeat(new TestCommand(cost), length)];
 
-    private Task<WriteReply> SendAsync(WriteRequest request) =>
+    private Task<WriteReply> SendAsync(CommandRequest request) =>
         _node.Calls.Primary.WriteAsync(new ForwardedWrite(_node.KnownView!.Epoch, request), CancellationToken.None);
 
     private sealed record TestCommand(CostClass Class) : Command

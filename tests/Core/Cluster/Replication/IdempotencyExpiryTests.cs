@@ -203,7 +203,7 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
     private async Task<WriteResult> AddAsync(IdempotencyToken token)
     {
         Task<WriteResult> write = _node.WriteWithPositionAsync(
-            Transaction.Of(new Write("n", null, Kind: WriteKind.Add, Increment: 1), token)
+            new Write("n", null, Kind: WriteKind.Add, Increment: 1), token
         );
         return await write.WaitAsync(Deadline);
     }

@@ -136,7 +136,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
     }
 
     private Task<WriteResult> WriteAsync(IdempotencyToken? token) =>
-        _node.WriteWithPositionAsync(Transaction.Of(new Write("k", [1]), token));
+        _node.WriteWithPositionAsync(new Write("k", [1]), token);
 
     private IdempotencyToken Token()
     {

@@ -157,7 +157,7 @@ public sealed class SystemKeysTests : IAsyncLifetime
         var token = new IdempotencyToken(Memory(key), SHA256.HashData(Encoding.UTF8.GetBytes(key)));
         Assert.Equal(
             WriteOutcome.Created,
-            (await Running.WriteWithPositionAsync(Transaction.Of(new Write(key, [1]), token))).Outcome
+            (await Running.WriteWithPositionAsync(new Write(key, [1]), token)).Outcome
         );
     }
 }

@@ -99,7 +99,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
         MasterView view = _node.KnownView!;
         int reads = _store.Reads.Headers;
         Task<WriteReply> WriteAsync(Write write) =>
-            _node.Calls.Primary.WriteAsync(new ForwardedWrite(view.Epoch, new Transaction([write], [])));
+            _node.Calls.Primary.WriteAsync(new ForwardedWrite(view.Epoch, write.AsRequest()));
         Task<WriteReply> earlier = WriteAsync(new Write("first", [2]));
         await Eventually.TrueAsync(() => _store.Reads.Headers == reads + 1);
         Task<WriteReply>[] touches =

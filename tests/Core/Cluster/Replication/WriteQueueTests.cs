@@ -146,7 +146,7 @@ public sealed class WriteQueueTests
     }
 
     private bool Add(string key, int bytes) =>
-        _queue.TryAdd(new WaitingWrite(Transaction.Of(new Write(key, new byte[bytes])), Instruments));
+        _queue.TryAdd(new WaitingWrite(new Write(key, new byte[bytes]).AsRequest(), Instruments));
 
     private string Keys() => string.Join(',', _queue.TakeBatch().Select(KeyOf));
 

@@ -71,8 +71,8 @@ public sealed class IdempotencyTests : IAsyncLifetime
         );
 
         Assert.Equal((200, "1"), (done.Status, done.Body));
-        Assert.Equal(position, _server.Store.AskedTransaction!.IdempotencyToken!.Position!.ToString());
-        Assert.True(_server.Store.AskedTransaction.IsRepeat);
+        Assert.Equal(position, _server.Store.AskedToken!.Position!.ToString());
+        Assert.Equal(Attempt.Repeat, _server.Store.AskedToken.Attempt);
         Assert.NotNull(CommittedPosition.Parse(done.Header("Idempotency-Position")));
     }
 
@@ -172,7 +172,7 @@ public sealed class IdempotencyTests : IAsyncLifetime
         {
             string headers = $"Content-Type: application/json\r\nIdempotency-Key: {target}\r\n{header}";
             Assert.InRange((await _server.SendAsync(method, target, headers, body)).Status, 200, 204);
-            Assert.Equal(seconds, _server.Store.AskedTransaction!.IdempotencyToken!.Lifetime?.TotalSeconds);
+            Assert.Equal(seconds, _server.Store.AskedToken!.Lifetime?.TotalSeconds);
         }
     }
 
@@ -235,7 +235,7 @@ public sealed class IdempotencyTests : IAsyncLifetime
         await _server.SendAsync(method, target, headers + "Idempotency-Key: once\r\n", body);
         Assert.Equal(
             fingerprint,
-            Convert.ToHexString(_server.Store.AskedTransaction!.IdempotencyToken!.Fingerprint.AsSpan()[..8])
+            Convert.ToHexString(_server.Store.AskedToken!.Fingerprint.AsSpan()[..8])
         );
     }
 }

@@ -78,7 +78,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
         var never = new TaskCompletionSource<WriteResult>();
         _write = request => request.ListKeys() is ["long"] ? never.Task : Node.WriteAsync(request).AsTask();
         Task<string> longPipeline = SendAsync(
-            $"SET long {new string('x', RequestCoalescer<Command[], RequestOutcome>.MaxBytes)}"
+            $"SET long {new string('x', RequestCoalescer<FencedResult>.MaxBytes)}"
         );
         Task<string> shortPipeline = SendAsync("INCR n");
         _firstMayEnd.SetResult();
@@ -91,7 +91,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
     public async Task A_request_that_hangs_holds_up_the_next_one_only_briefly()
     {
         Task<string> pipeline = SendAsync("INCR n");
-        await _time.FireAsync(RequestCoalescer<Command[], RequestOutcome>.MaxCollectTime);
+        await _time.FireAsync(RequestCoalescer<FencedResult>.MaxCollectTime);
 
         Assert.Equal(":1", await pipeline);
     }

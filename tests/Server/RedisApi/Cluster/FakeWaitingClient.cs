@@ -13,15 +13,12 @@ internal sealed class FakeWaitingClient(RedisServices services) : IWaitingClient
 
     public bool HasGivenUp(bool isDelayed) => isDelayed && HasLeft;
 
-    public Task<PipelineOutcome> WriteAsync(string[] commands, TimeSpan expectedCost = default, bool isLarge = false) =>
-        services
+    public async Task<PipelineOutcome> WriteAsync(string[] commands, TimeSpan expectedCost = default, bool isLarge = false) =>
+        PipelineOutcome.Of(await services
             .Writes.SendAsync(
                 [.. commands.Select(TestCommands.Parse)],
                 services.Writes.Calls.BeginWrite(this),
-                expectedCost,
-                isLarge
-            )
-            .WaitAsync(Eventually.Timeout);
+                new SendOptions(expectedCost, isLarge)).WaitAsync(Eventually.Timeout));
 
     /// <summary>Returns the reply to a write, or its failure.</summary>
     public async Task<string> AskAsync(string command, bool isLarge = false)

@@ -54,14 +54,14 @@ internal sealed class DeferredTaskRunner(
     /// trees or subtrees remain, the primary deletes as many pages as clients write. So no client makes garbage faster
     /// than it is deleted. If <paramref name="needsRoom"/> is true, all such pages are deleted first.
     /// </summary>
-    public async ValueTask<WriteRequest?> NextPageDeletionsAsync(bool needsRoom)
+    public async ValueTask<CommandRequest?> NextPageDeletionsAsync(bool needsRoom)
     {
         if (!needsRoom && _pageDebt < MaxPageDebt)
         {
             return null;
         }
 
-        WriteRequest? steps = await NextStepsAsync(TaskKind.DropTree, context.UtcNow)
+        CommandRequest? steps = await NextStepsAsync(TaskKind.DropTree, context.UtcNow)
             ?? await NextStepsAsync(TaskKind.DeleteSubtrees, context.UtcNow);
         if (steps is null)
         {
@@ -84,7 +84,7 @@ internal sealed class DeferredTaskRunner(
         }
     }
 
-    private async ValueTask<WriteRequest?> NextStepsAsync(TaskKind kind, DateTimeOffset dueThrough)
+    private async ValueTask<CommandRequest?> NextStepsAsync(TaskKind kind, DateTimeOffset dueThrough)
     {
         IReadOnlyList<EntryHeader> due = await context.Store.ReadExpiredAsync(dueThrough, MaxTasksPerRequest, kind);
         Command[] steps = [.. due.Select(task => new ResumeTask(kind, SystemKeys.TaskIdOf(task.Key), dueThrough))];

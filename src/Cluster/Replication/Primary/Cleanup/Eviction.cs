@@ -1,5 +1,7 @@
 using Diststore.Cluster.Context;
+using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Cluster.Replication.Primary.Writes;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
@@ -31,7 +33,7 @@ internal sealed class Eviction(NodeContext context)
     public bool NeedsRoom => IsNear(context.ClusterSettings.DataMaxBytes);
 
     /// <summary>Returns the write that frees the next bytes; null if there is room, or nothing can be freed.</summary>
-    public async ValueTask<Transaction?> NextStepAsync()
+    public async ValueTask<CommandRequest?> NextStepAsync()
     {
         StoreState state = context.State;
         IClusterSettings settings = context.ClusterSettings; // read once, because they can change at any time
@@ -60,14 +62,14 @@ internal sealed class Eviction(NodeContext context)
 
     public void OnDone(WriteResult step)
     {
-        int deleted = step.Results?.Count(static result => result.Outcome == WriteOutcome.Deleted) ?? 0;
+        int deleted = step.OfTransaction().Results?.Count(static result => result.Outcome == WriteOutcome.Deleted) ?? 0;
         EvictedKeys += deleted;
         context.Instruments.EntriesEvicted(deleted);
     }
 
     // Each step also stores, in a system key, how far it has scanned the change index. Otherwise each new primary would
     // first have to skip all older non-evictable keys, and all retained tombstones.
-    private async Task<Transaction?> DeleteOldestAsync(IReadOnlyList<int> databases, long bytesToFree)
+    private async Task<CommandRequest?> DeleteOldestAsync(IReadOnlyList<int> databases, long bytesToFree)
     {
         string progressKey = SystemKeys.EvictedThrough(databases);
         Entry? progress = await context.Store.ReadAsync(progressKey);
@@ -114,7 +116,8 @@ internal sealed class Eviction(NodeContext context)
             through = 0;
         }
 
-        return new Transaction([.. writes, new Write(progressKey, IntegerValue.Format(through))], Conditions: []);
+        writes.Add(new Write(progressKey, IntegerValue.Format(through)));
+        return CommandRequest.Of(new Transaction([.. writes], Conditions: []) { Writer = HistoryRecorder.Eviction });
 
         bool IsEvictable(IndexedChange row) => databases.Contains(DatabasePrefixes.Of(row.Key));
     }

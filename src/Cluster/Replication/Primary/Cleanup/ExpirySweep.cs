@@ -1,6 +1,7 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Cluster.Replication.Primary.Writes;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
@@ -62,7 +63,7 @@ internal sealed class ExpirySweep(
             Operations: [],
             [.. keys.Select(static key => new KeyCondition(key, Always))]
         );
-        WriteReply reply = await writeScheduler.EnqueueAsync(new WaitingWrite(transaction));
+        WriteReply reply = await writeScheduler.EnqueueAsync(new WaitingWrite(CommandRequest.Of(transaction)));
         return reply.Outcome == WriteOutcome.Done;
     }
 

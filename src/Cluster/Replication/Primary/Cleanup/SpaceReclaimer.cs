@@ -40,7 +40,7 @@ internal sealed class SpaceReclaimer(
         if (_lastStep is { } last)
         {
             _lastStep = null;
-            if (EndsRound(await last.Write.Reply, last.View))
+            if (EndsRound(last.Write.Request, await last.Write.Reply, last.View))
             {
                 return null;
             }
@@ -58,16 +58,19 @@ internal sealed class SpaceReclaimer(
 
         // The pages of deleted collections count against the quota, so they go first. Otherwise eviction would delete
         // live keys while garbage takes the room.
-        WriteRequest? step = await tasks.NextPageDeletionsAsync(eviction.NeedsRoom)
-            ?? (WriteRequest?)await historyShare.NextStepAsync()
+        CommandRequest? step = await tasks.NextPageDeletionsAsync(eviction.NeedsRoom)
+            ?? await historyShare.NextStepAsync()
             ?? await eviction.NextStepAsync();
-        _lastStep = step is null ? null : (new WaitingWrite(step) { IsEviction = step is Transaction }, primary.View);
+        _lastStep = step is null ? null : (new WaitingWrite(step) , primary.View);
         return _lastStep?.Write;
     }
 
-    private bool EndsRound(WriteReply reply, MasterView view)
+    private bool EndsRound(CommandRequest step, WriteReply reply, MasterView view)
     {
-        eviction.OnDone(reply.Result);
+        if (step.Pipelines is [[Transaction]])
+        {
+            eviction.OnDone(reply.Result);
+        }
         _steps++;
 
         // A step that was refused because the view has changed is repeated. The next batch could get OOM otherwise.

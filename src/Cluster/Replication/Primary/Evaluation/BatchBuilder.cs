@@ -55,43 +55,10 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         return IsEmpty ? null : new Batch(logEnd, _entries.DrainToImmutable(), keys.Now, CollectMessages());
     }
 
-    /// <summary>Evaluates a transaction or a group of them, and adds their entries to the batch.</summary>
-    public WriteEvaluation Evaluate(WaitingWrite write)
-    {
-        if (ReplayIfRepeated(write) is { } replay)
-        {
-            return replay;
-        }
-
-        // Expired keys get their tombstones even if the transaction is refused.
-        write.Keys.ForEach(key => keys.StateOf(key));
-        AssignVersions();
-
-        WriteRequest request = write.Request;
-        var evaluator = new TransactionEvaluator(this, keys, write.IsEviction, request.MaxBytes);
-        WriteEvaluation? full = RefusalIfRecordsAreFull(request);
-        WriteEvaluation evaluation = request is Transaction transaction
-            ? evaluator.Evaluate(transaction, full)
-            : full ?? evaluator.Evaluate((TransactionGroup)request);
-        bool needsRecord = evaluation.Wrote || (request.IsRepeat && evaluation.Status != WriteOutcome.Unavailable);
-        if (request.IdempotencyToken is not { } token || !needsRecord)
-        {
-            return evaluation;
-        }
-
-        if (full is not null)
-        {
-            return full;
-        }
-
-        AddSystemKey(write.RecordKey!, IdempotencyRecord.Of(evaluation, token.Fingerprint, token.IsShortLived));
-        return evaluation with { Wrote = true };
-    }
-
     /// <summary>
-    /// Evaluates each <see cref="CommandRequest"/> until the batch is full, and sets its
-    /// <see cref="WaitingWrite.Evaluation"/>. Versions are assigned last. So a key gets one entry, however many clients
-    /// change it.
+    /// Evaluates each request until the batch is full, and sets its
+    /// <see cref="WaitingWrite.Evaluation"/>. Only a transaction gets its versions at once. So a key gets one entry,
+    /// however many Redis clients change it.
     /// </summary>
     public void Evaluate(List<WaitingWrite> writes, PipelineEvaluator evaluator)
     {
@@ -114,7 +81,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
                 write.Evaluation = write.Evaluation with
                 {
                     Version = LastPosition,
-                    Pipelines = evaluator.WithVersions((CommandRequest)write.Request, pipelines),
+                    Pipelines = evaluator.WithVersions(write.Request, pipelines),
                 };
             }
         }
@@ -134,7 +101,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
 
     private WriteEvaluation Execute(WaitingWrite write, PipelineEvaluator evaluator)
     {
-        var request = (CommandRequest)write.Request;
+        CommandRequest request = write.Request;
 
         // The sender has received the results of these earlier requests, so their records are emptied. If a record were
         // deleted instead, a late duplicate of its request would be evaluated again.
@@ -145,13 +112,16 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
 
         int writesBefore = keys.WriteCount;
         PipelineResult[] pipelines =
-            request.IdempotencyToken?.Attempt == Attempt.Fence ? [] : evaluator.Evaluate(request);
+            request.IdempotencyToken?.Attempt == Attempt.Fence ? [] : evaluator.Evaluate(request, this);
 
-        // A repeated request needs a record even if it wrote nothing, so that an earlier attempt cannot run later.
-        bool needsRecord = keys.WriteCount > writesBefore || request.IsRepeat;
+        // A repeated request needs a record even if it wrote nothing, so that an earlier attempt cannot run later. But a
+        // transaction that must wait will come again with its client's key.
+        byte[]? fingerprint = request.IdempotencyToken?.Fingerprint;
+        bool mustWait = fingerprint is not null && pipelines is [{ Results: [] }];
+        bool needsRecord = keys.WriteCount > writesBefore || (request.IsRepeat && !mustWait);
         if (needsRecord && write.RecordKey is { } recordKey)
         {
-            AddSystemKey(recordKey, IdempotencyRecord.OfPipelines(pipelines));
+            AddSystemKey(recordKey, IdempotencyRecord.Of(request.IdempotencyToken!, pipelines));
         }
 
         return new WriteEvaluation(WriteOutcome.Done, Wrote: needsRecord, Pipelines: pipelines);
@@ -179,19 +149,12 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
             return isFenced ? new WriteEvaluation(WriteOutcome.Unavailable, Detail: RefusalText.Abandoned) : null;
         }
 
-        if (write.Request is not CommandRequest)
-        {
-            return IdempotencyRecord.Replay(record.Value, token.Fingerprint);
-        }
-
-        if (IdempotencyRecord.PipelinesOf(record.Value) is not { } pipelines)
-        {
-            return new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
-        }
+        WriteEvaluation replay = IdempotencyRecord.Replay(record.Value, token.Fingerprint);
 
         // The keys of a large command were not read ahead, so their versions are unknown.
-        pipelines = Array.ConvertAll(pipelines, pipeline => pipeline with { HasManyKeys = write.IsLarge });
-        return new WriteEvaluation(WriteOutcome.Done, IsReplay: true, Pipelines: pipelines);
+        return write.IsLarge && replay.Pipelines is { } pipelines
+            ? replay with { Pipelines = Array.ConvertAll(pipelines, static one => one with { HasManyKeys = true }) }
+            : replay;
     }
 
     // The position is from before the first attempt, so a record of the token would have a higher sequence. Such a
@@ -202,10 +165,10 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         || position.Timeline != keys.Timeline
         || position.Sequence < usage.Of(token).ExpiredThrough;
 
-    private WriteEvaluation? RefusalIfRecordsAreFull(WriteRequest request)
+    private WriteEvaluation? RefusalIfRecordsAreFull(CommandRequest request)
     {
-        // The fence of a group may exceed the limit, because the next writes of its clients wait for it.
-        if (request is TransactionGroup)
+        // The fence of such a request may exceed the limit, because the next writes of its clients wait for it.
+        if (request.IsRecordOptional)
         {
             bool isRefused = usage.AreShortRecordsScarce && request.IdempotencyToken?.Attempt == Attempt.First;
             return isRefused ? new WriteEvaluation(WriteOutcome.RecordsScarce) : null;

@@ -151,11 +151,11 @@ internal sealed class BatchEvaluator(
         LogPosition logEnd = log.Last;
         StoreUsage usage = Usage;
         List<WaitingWrite> fitting = writes[..fittingCount];
-        List<WaitingWrite> commands = fitting.FindAll(static write => write.Request is CommandRequest);
+        
 
         // Another thread must not use the node's random number generator.
         bool isLarge = writes[0].IsLarge;
-        bool needsCommandThread = isLarge || commands.Exists(write => BatchPlanner.NeedsCommandThread(write, states));
+        bool needsCommandThread = fitting.Exists(write => BatchPlanner.NeedsCommandThread(write, states));
         Random random = needsCommandThread ? new Random(context.Random.Next()) : context.Random;
         var keys = new KeySpace(states, timeJumps.Read(), context.Time, random)
         {
@@ -175,28 +175,20 @@ internal sealed class BatchEvaluator(
         var builder = new BatchBuilder(keys, logEnd, usage);
         bool hasTimeJumped = timeJumps.HasJumped;
 
-        // All writes of a batch are concurrent, so the commands may come last.
-        foreach (WaitingWrite write in fitting.Where(static write => write.Request is not CommandRequest))
-        {
-            write.Evaluation = keys.HasReplacedEnough ? null : builder.Evaluate(write);
-        }
-
-        commands = keys.HasReplacedEnough ? [] : commands;
-
         if (needsCommandThread)
         {
             await PipelineEvaluator.RunOnAsync(
                 context.Services.CommandThread,
                 context,
                 keys,
-                evaluator => builder.Evaluate(commands, evaluator),
+                evaluator => builder.Evaluate(fitting, evaluator),
                 handover.RunAsync,
                 mayEvaluateLonger
             );
         }
         else
         {
-            builder.Evaluate(commands, new PipelineEvaluator(keys, context, hasTimeLimit: false));
+            builder.Evaluate(fitting, new PipelineEvaluator(keys, context, hasTimeLimit: false));
         }
 
         await RecordHistoryAsync(builder, keys, hasTimeJumped);

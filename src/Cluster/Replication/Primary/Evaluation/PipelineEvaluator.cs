@@ -75,7 +75,9 @@ internal sealed class PipelineEvaluator(
     /// <summary>
     /// Evaluates the first command, and further ones until <see cref="IsFull"/>. The results have no versions yet.
     /// </summary>
-    public PipelineResult[] Evaluate(CommandRequest request)
+    /// <param name="request">The request.</param>
+    /// <param name="batch">The batch that gets the entries of transactions; null for a query.</param>
+    public PipelineResult[] Evaluate(CommandRequest request, BatchBuilder? batch = null)
     {
         if (request.NeedsKeyReports)
         {
@@ -85,7 +87,7 @@ internal sealed class PipelineEvaluator(
         var results = new List<PipelineResult>(request.Pipelines.Length);
         foreach (Command[] pipeline in request.Pipelines)
         {
-            results.Add(Evaluate(pipeline, request));
+            results.Add(Evaluate(pipeline, request, batch));
             if (IsFull)
             {
                 break;
@@ -104,6 +106,11 @@ internal sealed class PipelineEvaluator(
 
     private PipelineResult WithVersions(Command[] pipeline, PipelineResult result)
     {
+        if (pipeline is [Transaction])
+        {
+            return result; // its reply has them
+        }
+
         var versions = new List<KeyVersion>(pipeline.Length);
         for (int i = 0; i < Math.Min(pipeline.Length, result.Results.Length); i++)
         {
@@ -132,7 +139,7 @@ internal sealed class PipelineEvaluator(
         }
     }
 
-    private PipelineResult Evaluate(Command[] pipeline, CommandRequest request)
+    private PipelineResult Evaluate(Command[] pipeline, CommandRequest request, BatchBuilder? batch)
     {
         int messagesBefore = keys.Messages.Count;
         int queryReplyBytes = 0;
@@ -154,7 +161,7 @@ internal sealed class PipelineEvaluator(
                 keys.MaxWork = isQueryInBatch ? keys.Work + KeySpace.CheapWork : long.MaxValue;
             }
 
-            CommandResult result = Execute(command, request.MaxBytes);
+            CommandResult result = Execute(command, request.MaxBytes, batch);
             _reporter?.OnExecuted(pipeline, results.Count, request.NeedsKeyReports);
             queryReplyBytes += isQueryInBatch ? result.Reply?.Length ?? 0 : 0;
             if (result.Status == CommandStatus.TooCostly || queryReplyBytes > MaxQueryReplyBytes)
@@ -187,14 +194,19 @@ internal sealed class PipelineEvaluator(
         && _replyBytes < Write.LargeWriteBytes
         && !IsTimeUp;
 
-    private CommandResult Execute(Command command, long maxValueBytes)
+    private CommandResult Execute(Command command, long maxValueBytes, BatchBuilder? batch)
     {
         int messageIndex = keys.Messages.Count;
         keys.BeginCommand(maxValueBytes, command.Writer);
         bool hasOtherKeys = command.WritesOtherKeys;
         keys.ChangedKeys = hasOtherKeys || _reporter is not null ? [] : null;
         keys.QueriedKeys = hasOtherKeys && _reporter is not null ? [] : null;
-        CommandResult result = command is ResumeTask resume ? Resume(resume) : Engine.Execute(command, keys);
+        CommandResult result = command switch
+        {
+            Transaction transaction => new TransactionEvaluator(batch!, keys, transaction).Evaluate(),
+            ResumeTask resume => Resume(resume),
+            _ => Engine.Execute(command, keys),
+        };
         return result with
         {
             MessageIndex = command.IsPublish && result.Status == CommandStatus.Ok ? messageIndex : null,

@@ -9,103 +9,89 @@ using Diststore.Core.Model.Writes;
 namespace Diststore.Cluster.Replication.Primary.Evaluation;
 
 /// <summary>
-/// Evaluates the transactions of a batch. Each writes all of its entries or none, and gets its versions at once,
-/// because each entry needs its own ETag. <see cref="BatchPlanner"/> has read all that they need.
+/// Evaluates a transaction. It writes all of its entries or none, and gets its versions at once, because each entry needs
+/// its own ETag.
 /// </summary>
-internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bool isEviction, long maxBytes)
+internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Transaction request)
 {
     private const string NumberContentType = "text/plain";
 
-    /// <summary>Does a transaction, unless it is refused for a reason of its own, or by the given refusal.</summary>
-    public WriteEvaluation Evaluate(Transaction request, WriteEvaluation? refusal = null) =>
-        FindRefusal(request) ?? refusal ?? Perform(request);
-
-    /// <summary>
-    /// Does each transaction of a group that is not refused. A fence does none. If the batch gets full, the sender
-    /// repeats the rest.
-    /// </summary>
-    public WriteEvaluation Evaluate(TransactionGroup group)
+    /// <summary>Returns the result of the command. Without a known time, a write with an expiry must wait.</summary>
+    public CommandResult Evaluate()
     {
-        IEnumerable<Transaction> fitting = group.Transactions.TakeWhile(_ =>
-            !group.IsRepeat && !keys.HasReplacedEnough
-        );
-        WriteEvaluation[] each = [.. fitting.Select(one => Evaluate(one))];
-        bool wrote = Array.Exists(each, static one => one.Wrote);
-        return new WriteEvaluation(WriteOutcome.Done, batch.LastPosition, wrote, Transactions: each);
-    }
-
-    private WriteEvaluation? FindRefusal(Transaction request)
-    {
-        if (FailedConditions(request) is { } failed)
+        // Expired keys get their tombstones even if the transaction is refused.
+        foreach (string key in request.AllKeys)
         {
-            return new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: failed);
+            keys.StateOf(key);
         }
 
+        batch.AssignVersions();
+        WriteResult? refusal = FindRefusal();
+        if (refusal is null && keys.TimeDoubt is { } doubt && request.Operations.Any(SetsExpiry))
+        {
+            _ = keys.MustWait(doubt);
+            return new CommandResult(CommandStatus.TooCostly, Reply: null);
+        }
+
+        return new CommandResult(CommandStatus.Ok, TransactionReply.Of(refusal ?? Perform()));
+    }
+
+    private static bool SetsExpiry(Write operation) => operation is { ExpiresAt: not null } or { TimeToLive: not null };
+
+    private static WriteResult Refusal(WriteOutcome outcome, string? detail) => new(outcome, Version: default, Node: "", detail);
+
+    private WriteResult? FindRefusal()
+    {
+        if (FailedConditions() is { } failed)
+        {
+            return Refusal(WriteOutcome.ConditionFailed, detail: null) with { Failed = failed };
+        }
+
+        long bytes = request.Conditions.Sum(static condition => (long)(condition.Value?.Length ?? 0));
         for (int i = 0; i < request.Operations.Length; i++)
         {
             Write operation = request.Operations[i];
             if (FindWhyImpossible(operation) is { } problem)
             {
-                if (request.IsSingleKey)
-                {
-                    WriteOutcome outcome =
-                        operation.Kind == WriteKind.Touch ? WriteOutcome.NotFound : WriteOutcome.Conflict;
-                    return new WriteEvaluation(outcome, Detail: problem);
-                }
-
-                return new WriteEvaluation(
-                    WriteOutcome.Conflict,
-                    Detail: $"operation {i} ('{operation.Key}'): {problem}"
-                );
+                return request.IsSingleKey
+                    ? Refusal(operation.Kind == WriteKind.Touch ? WriteOutcome.NotFound : WriteOutcome.Conflict, problem)
+                    : Refusal(WriteOutcome.Conflict, $"operation {i} ('{operation.Key}'): {problem}");
             }
+
+            bytes += operation.Kind switch
+            {
+                WriteKind.PutOrDelete => operation.Value?.Length ?? 0,
+                WriteKind.Touch => keys.StateOf(operation.Key).Live!.ValueBytes,
+                _ => IntegerValue.MaxBytes,
+            };
         }
 
-        long bytes = BatchPlanner.ValueBytes(request, keys.Stored);
-        long limit = Math.Min(request.MaxBytes, maxBytes);
-        if (bytes > limit)
+        if (bytes > keys.MaxValueBytes)
         {
-            string detail = $"its values come to {bytes} bytes, more than the limit of {limit} (Limits:MaxValueBytes)";
-            return new WriteEvaluation(WriteOutcome.TooLarge, Detail: detail);
-        }
-
-        if (
-            keys.TimeDoubt is { } doubt
-            && Array.Exists(request.Operations, one => one.ExpiryFrom(keys.Now) is not null)
-        )
-        {
-            return new WriteEvaluation(WriteOutcome.Unavailable, Detail: doubt);
+            return Refusal(
+                WriteOutcome.TooLarge,
+                $"its values come to {bytes} bytes, more than the limit of {keys.MaxValueBytes} (Limits:MaxValueBytes)"
+            );
         }
 
         if (keys.IsStoreFull && request.Operations.Sum(GrowthOf) > 0)
         {
-            string detail = keys.GrowthRefusal == WriteRefusal.DiskLow ? RefusalText.DiskLow : RefusalText.QuotaReached;
-            return new WriteEvaluation(WriteOutcome.OverQuota, Detail: detail);
+            bool isDiskLow = keys.GrowthRefusal == WriteRefusal.DiskLow;
+            return Refusal(WriteOutcome.OverQuota, isDiskLow ? RefusalText.DiskLow : RefusalText.QuotaReached);
         }
 
         return null;
     }
 
-    private WriteEvaluation Perform(Transaction request)
+    private WriteResult Perform()
     {
-        // FindRefusal has checked the size.
-        keys.BeginCommand(maxValueBytes: int.MaxValue, isEviction ? HistoryRecorder.Eviction : request.Writer);
-        LogPosition before = batch.LastPosition;
+        keys.MaxValueBytes = int.MaxValue; // FindRefusal has checked the size
         OperationResult[] results = Array.ConvertAll(request.Operations, Perform);
-        bool wrote = batch.LastPosition != before;
-        if (!request.IsSingleKey)
-        {
-            return new WriteEvaluation(WriteOutcome.Done, batch.LastPosition, wrote, results);
-        }
 
-        // A single write needs Results only to return the result of an increment. Otherwise outcome and version
-        // suffice.
-        OperationResult result = results[0];
-        return new WriteEvaluation(
-            result.Outcome,
-            result.Version,
-            wrote,
-            Results: result.Number is null ? null : results
-        );
+        // A single write needs Results only to return the result of an increment.
+        return request.IsSingleKey && results is [var only]
+            ? new WriteResult(only.Outcome, only.Version, Node: "", Results: only.Number is null ? null : results)
+            : new WriteResult(WriteOutcome.Done, batch.LastPosition, Node: "", Results: results);
     }
 
     private OperationResult Perform(Write operation)
@@ -144,7 +130,7 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
 
     private void Notify(string key, bool isDeleted)
     {
-        if (isEviction)
+        if (request.Writer == HistoryRecorder.Eviction)
         {
             keys.Notify(KeyEventMask.Evicted, "evicted", key);
         }
@@ -161,14 +147,13 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
     // Returns the key's value after an operation that is possible; null for a delete.
     private byte[]? ValueAfter(Write operation, out long? sum)
     {
-        KeyState state = keys.StateOf(operation.Key);
         sum = null;
         if (operation.Kind != WriteKind.Add)
         {
-            return operation.Kind == WriteKind.Touch ? state.Value : operation.Value;
+            return operation.Kind == WriteKind.Touch ? StateOf(operation.Key).Value : operation.Value;
         }
 
-        _ = IntegerValue.AddOrGetError(state, operation.Increment, out long number);
+        _ = IntegerValue.AddOrGetError(StateOf(operation.Key), operation.Increment, out long number);
         sum = number;
         return IntegerValue.Format(number);
     }
@@ -190,7 +175,7 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
     // Returns null if all conditions hold. Otherwise returns the indexes of the failed conditions in
     // request.Conditions. Write.Condition, the condition of a single operation, has no index. If only such conditions
     // fail, the array is empty.
-    private int[]? FailedConditions(Transaction request)
+    private int[]? FailedConditions()
     {
         List<int>? failed = null;
         for (int i = 0; i < request.Conditions.Length; i++)
@@ -220,20 +205,25 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
             return Holds(condition.Key, condition.Condition);
         }
 
-        // BatchPlanner loads a stored value only if it has the expected length. So a value that was not loaded cannot
-        // equal the expected one. A collection equals no plain value.
-        KeyState state = keys.StateOf(condition.Key);
+        // A collection equals no plain value.
+        KeyState state = StateOf(condition.Key);
         return state.Live?.Format.Type == 0 && state.Value is { } current && current.AsSpan().SequenceEqual(expected);
     }
 
     private bool Holds(string key, Condition condition) => condition.Holds(keys.StateOf(key).Live?.Version);
+
+    // Has the value only if the transaction needs it.
+    private KeyState StateOf(string key) =>
+        keys.StateOf(key) is { Live: { } live, Value: null } && request.NeedsValueOf(live)
+            ? keys.StateOf(key, needsValue: true)
+            : keys.StateOf(key);
 
     // Returns why an operation is impossible, as a text for the caller, or null.
     private string? FindWhyImpossible(Write operation) =>
         operation.Kind switch
         {
             WriteKind.Touch when keys.StateOf(operation.Key).Live is null => "there is no such key",
-            WriteKind.Add => IntegerValue.AddOrGetError(keys.StateOf(operation.Key), operation.Increment, out _),
+            WriteKind.Add => IntegerValue.AddOrGetError(StateOf(operation.Key), operation.Increment, out _),
             _ => null,
         };
 }

@@ -11,29 +11,28 @@ namespace Diststore.Cluster.Replication.Primary.Writes;
 /// <summary>A write that waits at the primary, and the task for its reply.</summary>
 /// <param name="request">The write.</param>
 /// <param name="instruments">The metrics in which the outcome is counted; null for the primary's own work.</param>
-internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instruments = null)
+internal sealed class WaitingWrite(CommandRequest request, NodeInstruments? instruments = null)
 {
     // RunContinuationsAsynchronously is not needed, because each continuation is queued to its scheduler anyway.
     private readonly TaskCompletionSource<WriteReply> _reply = new();
 
-    public WriteRequest Request => request;
+    public CommandRequest Request => request;
 
     /// <summary>The time that the evaluation will probably take, if that is long; otherwise zero.</summary>
-    public TimeSpan ExpectedTime { get; set; } = (request as CommandRequest)?.ExpectedCost ?? TimeSpan.Zero;
+    public TimeSpan ExpectedTime { get; set; } = request.ExpectedCost;
 
     /// <summary>True if the write will probably take long to evaluate.</summary>
     public bool IsSlow => ExpectedTime > TimeSpan.Zero;
 
     /// <summary>True for a large command, which runs alone and never enters the <see cref="WriteQueue"/>.</summary>
-    public bool IsLarge => request is CommandRequest { IsLarge: true };
+    public bool IsLarge => request.IsLarge;
 
     /// <inheritdoc cref="CommandRequest.ReservationId"/>
-    public Guid? ReservationId => (request as CommandRequest)?.ReservationId;
+    public Guid? ReservationId => request.ReservationId;
 
     public Task<WriteReply> Reply => _reply.Task;
 
-    /// <summary>True if its deletes are evictions.</summary>
-    public bool IsEviction { get; init; }
+    
 
     /// <summary>The trace that the write belongs to; <see langword="null"/> if the write is not traced.</summary>
     public WriteTrace? Trace { get; init; }
@@ -78,18 +77,12 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
             Node: "",
             evaluation.Detail,
             view.Timeline,
-            evaluation.Results,
-            evaluation.Failed,
-            evaluation.IsReplay,
-            evaluation.Pipelines,
-            committed,
-            view.Primary.IncarnationId,
-            Transactions: evaluation.Transactions?.Select(OutcomeOf).ToArray()
+            IsReplay: evaluation.IsReplay,
+            Pipelines: evaluation.Pipelines,
+            Committed: committed,
+            Primary: view.Primary.IncarnationId
         );
         Answer(new WriteReply(result));
-
-        static TransactionOutcome OutcomeOf(WriteEvaluation one) =>
-            new(one.Status, one.Version, one.Detail, one.Results, one.Failed);
     }
 
     /// <summary>Refuses a write that is not in the log, because a large command runs.</summary>
@@ -113,9 +106,9 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
 
     // The key of the idempotency record comes last, after that of its guard. A large command reads its keys on demand,
     // because a million keys would hold up the node's scheduler.
-    private static List<string> KeysOf(WriteRequest request)
+    private static List<string> KeysOf(CommandRequest request)
     {
-        List<string> keys = request is CommandRequest { IsLarge: true } ? [] : request.ListKeys();
+        List<string> keys = request.IsLarge ? [] : request.ListKeys();
         if (request.IdempotencyToken?.Guard is { } guard)
         {
             keys.Add(SystemKeys.ShortIdempotencyRecord(guard.Key));
@@ -131,45 +124,48 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
 
     private void Answer(WriteReply reply)
     {
-        if (!_reply.TrySetResult(reply))
+        if (!_reply.TrySetResult(reply) || instruments is null)
         {
             return;
         }
 
-        foreach (
-            WriteOutcome outcome in reply.Result.Transactions?.Select(static one => one.Outcome) ?? [reply.Outcome]
-        )
+        // Each transaction counts by itself, and the other commands of a request count once.
+        PipelineResult[] results = reply.Result.Pipelines ?? [];
+        int transactions = 0;
+        for (int i = 0; i < results.Length; i++)
         {
-            instruments?.WriteAnswered(outcome);
+            if (request.Pipelines[i] is [Transaction] && results[i].Results is [var own])
+            {
+                instruments.WriteAnswered((WriteOutcome)TransactionReply.OutcomeIn(own.Reply!)[0]);
+                transactions++;
+            }
+        }
+
+        if (transactions == 0 || transactions < results.Length)
+        {
+            instruments.WriteAnswered(reply.Outcome);
         }
     }
 }
 
 /// <summary>The outcome of evaluating a write.</summary>
 /// <param name="Status">The outcome.</param>
-/// <param name="Version">
-/// The version of the write's last entry. For a transaction that changes nothing, the end of the log. Zero for a
-/// refusal.
-/// </param>
+/// <param name="Version">The last position of its batch. Zero for a refusal.</param>
 /// <param name="Wrote">
 /// True if the write added entries to the log. These entries may be committed even if the write is never acknowledged.
 /// </param>
-/// <param name="Results">The outcome of each operation; null for a single write that returns no number.</param>
-/// <param name="Failed">The indexes of the conditions that do not hold.</param>
 /// <param name="Detail">A text for the caller.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
-/// <param name="Pipelines">The results of a <see cref="CommandRequest"/>, if it is acknowledged.</param>
-/// <param name="Transactions">The evaluation of each transaction of a <see cref="TransactionGroup"/>.</param>
+/// <param name="Pipelines">The results, if it is acknowledged.</param>
+
 internal sealed record WriteEvaluation(
     WriteOutcome Status,
     LogPosition Version = default,
     bool Wrote = false,
-    OperationResult[]? Results = null,
-    int[]? Failed = null,
+    
     string? Detail = null,
     bool IsReplay = false,
-    PipelineResult[]? Pipelines = null,
-    WriteEvaluation[]? Transactions = null
+    PipelineResult[]? Pipelines = null
 )
 {
     /// <summary>True if a command needs a second attempt with higher limits.</summary>
@@ -182,7 +178,4 @@ internal sealed record WriteEvaluation(
             pipeline.Results.Any(static result => result.Status == CommandStatus.Aborted)
         );
 
-    /// <summary>True if the write was carried out; false if it was refused or found no key.</summary>
-    public bool IsSuccess =>
-        Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
-}
+    }

@@ -187,7 +187,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
 
         // A longer evaluation delays all writes of the batch. So only a single pipeline gets more time, or a batch that
         // has only scripts, because a job queue sends those on several connections.
-        bool isOnePipeline = _taken is [{ Request: CommandRequest { Pipelines: [_] } }];
+        bool isOnePipeline = _taken is [{ Request.Pipelines: [_] }];
         _mayEvaluateLonger = _queue.IsEmpty && (isOnePipeline || _taken.TrueForAll(HasOnlyScripts));
         return _taken;
     }
@@ -247,8 +247,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         Large.Write is { } large ? [.. _queue.TakeAll(), large] : _queue.TakeAll();
 
     private static bool HasOnlyScripts(WaitingWrite write) =>
-        write.Request is CommandRequest request
-        && request.Commands.All(static command => command.Cost == CostClass.Script);
+        write.Request.Commands.All(static command => command.Cost == CostClass.Script);
 
     private async Task WaitForEndOfReservationAsync()
     {

@@ -4,7 +4,7 @@ using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
 using Diststore.Server.Calls;
 
-namespace Diststore.RedisApi.Cluster;
+namespace Diststore.Server.Calls;
 
 /// <summary>
 /// Confirms the receipt of large replies to the primary, which then removes them from their idempotency records.
@@ -20,7 +20,7 @@ internal sealed class ReplyConfirmer
     private readonly ConcurrentQueue<string> _recordKeys = new();
     private readonly SingleFlight<WriteResult> _sending;
 
-    public ReplyConfirmer(RedisCalls cluster) => _sending = new(() => SendWaitingAsync(cluster));
+    public ReplyConfirmer(ClusterCalls cluster) => _sending = new(() => SendWaitingAsync(cluster));
 
     /// <summary>Called with the results of a request. No client may need a further attempt of it.</summary>
     public void OnAnswered(IdempotencyToken token, PipelineResult[] pipelines)
@@ -37,7 +37,7 @@ internal sealed class ReplyConfirmer
 
     // A confirmation has no idempotency token, so it is accepted while the records are full. If it fails, the records
     // expire as usual.
-    private async Task<WriteResult> SendWaitingAsync(RedisCalls cluster)
+    private async Task<WriteResult> SendWaitingAsync(ClusterCalls cluster)
     {
         await Task.Delay(WaitTimes.CheckPeriod, cluster.Time);
         List<string> keys = [];
