@@ -17,12 +17,11 @@ namespace Diststore.Contracts;
 public interface INodeGrain : IGrainWithStringKey, INodeEntries
 {
     /// <summary>
-    /// Reads replicated keys that this node can serve without calling others. A key's result is null if the node cannot
-    /// serve the key. It is also null if it would make the response exceed <see cref="BatchLimits.MaxResponseBytes"/>,
-    /// unless it is the first result. Found entries have an <see cref="Origin"/>, so that a gateway can cache them.
+    /// Reads replicated keys, and waits only briefly for other nodes. A key's result is null if it comes too late, or would
+    /// make the response exceed <see cref="BatchLimits.MaxResponseBytes"/>.
     /// </summary>
-    [Alias("FindManyLocally")]
-    Task<ReadResult?[]> FindManyLocallyAsync(string[] keys);
+    [Alias("ReadBatch")]
+    Task<ReadResult?[]> ReadBatchAsync(string[] keys);
 
     /// <summary>
     /// Returns changed keys to a gateway with a local cache; <see langword="null"/> if the node serves no data now.

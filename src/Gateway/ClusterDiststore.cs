@@ -183,8 +183,10 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options, Destination destination)
     {
-        // A batch finds only the entries that its node has itself. Any other key is then read alone.
-        bool mayBatch = options.AcceptsDefaultConsistency && destination == Destination.AnyNode;
+        // A key for which the batch has no time or no room is then read alone.
+        bool mayBatch =
+            options is { AcceptsDefaultConsistency: true, NoStore: false, OnlyIfCached: false }
+            && destination == Destination.AnyNode;
         if (mayBatch && await _batchedReads.SendAsync(key) is { } batched)
         {
             return batched;
@@ -195,7 +197,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
 
     private async Task<ReadResult?[]> FetchBatchAsync(string[] keys)
     {
-        var call = await _router.ReadAsync(Destination.AnyNode, node => node.Data.FindManyLocallyAsync(keys));
+        var call = await _router.ReadAsync(Destination.AnyNode, node => node.Data.ReadBatchAsync(keys));
         return call.Reply ?? [.. Enumerable.Repeat(UnansweredRead, keys.Length)];
     }
 

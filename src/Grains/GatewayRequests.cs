@@ -13,7 +13,6 @@ namespace Diststore.Grains;
 /// </summary>
 internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
 {
-    
     private const int FingerprintBytes = 32; // a SHA-256
     private const int MaxGatewayNameLength = 255;
     private const int MaxStatusCharacters = 16 * 1024;
@@ -154,7 +153,8 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
             { Fingerprint: not null } => request.Pipelines is [[Transaction]],
             var random => random is not { IsShortLived: false },
         };
-        return isTokenAllowed && request is { IsLarge: false } or { Pipelines: [[_]] }
+        return isTokenAllowed
+            && request is { IsLarge: false } or { Pipelines: [[_]] }
             && request.ExpectedCost >= TimeSpan.Zero
             && request.ExpectedCost <= MaxExpectedCost
             && confirmed.Length <= Command.MaxKeys
@@ -168,5 +168,8 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
 
     private static bool IsValidIdempotencyToken(IdempotencyToken? token) =>
         token is null
-        || (SystemKeys.IsWellFormedIdempotencyRecord(token.Key) && token.Fingerprint is null or { Length: FingerprintBytes });
+        || (
+            SystemKeys.IsWellFormedIdempotencyRecord(token.Key)
+            && token.Fingerprint is null or { Length: FingerprintBytes }
+        );
 }

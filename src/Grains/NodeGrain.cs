@@ -26,10 +26,10 @@ internal sealed class NodeGrain(Node node, GatewayRequests gatewayRequests, Seri
 {
     private readonly ChunkedCalls _chunks = new(serializer, time);
 
-    public Task<ReadResult?[]> FindManyLocallyAsync(string[] keys)
+    public Task<ReadResult?[]> ReadBatchAsync(string[] keys)
     {
         GatewayRequests.Check(keys, BatchLimits.MaxRequests);
-        return node.FindManyLocallyAsync(keys, BatchLimits.MaxResponseBytes).AsTask();
+        return node.ReadBatchAsync(keys, BatchLimits.MaxResponseBytes).AsTask();
     }
 
     public Task<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request) =>
@@ -95,7 +95,9 @@ internal sealed class NodeGrain(Node node, GatewayRequests gatewayRequests, Seri
     public async Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType)
     {
         ArgumentNullException.ThrowIfNull(value);
-        CommandRequest put = gatewayRequests.Check(CommandRequest.Of(Transaction.Of(new Write(key, value, contentType))));
+        CommandRequest put = gatewayRequests.Check(
+            CommandRequest.Of(Transaction.Of(new Write(key, value, contentType)))
+        );
         return gatewayRequests.RefusalIfTooLarge(put, node.Name)
             ?? await node.Calls.Entries.PutLocalAsync(key, value, contentType);
     }

@@ -72,7 +72,11 @@ public static class DiststoreHttp
                 provider.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
             )
         );
-        services.TryAddSingleton(static provider => new WriteSender(provider.GetRequiredService<ClusterCalls>(), Random.Shared, provider.GetRequiredService<ServerOptions>().MaxValueBytes));
+        services.TryAddSingleton(static provider => new WriteSender(
+            provider.GetRequiredService<ClusterCalls>(),
+            Random.Shared,
+            provider.GetRequiredService<ServerOptions>().MaxValueBytes
+        ));
         services.AddSingleton<TransactionSender>();
         services.AddSingleton<IdempotentWriter>();
         services.AddSingleton<PrefixDeleter>();

@@ -1,6 +1,5 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.History;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
@@ -19,7 +18,8 @@ namespace Diststore.Redis;
 /// </summary>
 /// <param name="pageBytes">The size at which a page of a collection is split.</param>
 /// <param name="log">Receives the unexpected exceptions of commands.</param>
-public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = null) : ICommandEngine
+public sealed partial class CommandEngine(int pageBytes = Collection.DefaultPageBytes, ILogger? log = null)
+    : ICommandEngine
 {
     [ThreadStatic]
     private static RespWriter? _threadReply; // reused, so that a command allocates only its reply
@@ -34,13 +34,8 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
         command switch
         {
             ClientCommand client => IsValid(client),
-            ReadElements read => IsValidId(read.Key) && read.Limit is > 0 and <= ReadElements.MaxLimit,
-            ReadQueues read => read.Prefix?.Length <= KeyRules.MaxBytes,
             StoreCommand own => own.IsValid,
-            AckPop ack => IsValidId(ack.Id),
-            ExtendAckDeadline extend => IsValidId(extend.Id),
-            ResumeTask resume => resume.Kind == TaskKind.RequeuePop && IsValidId(resume.Id),
-            _ => command is ImmediateReply { Reply: not null } or SetEventFlags,
+            _ => command is ResumeTask { Kind: TaskKind.RequeuePop } resume && Command.IsValidKey(resume.Id),
         };
 
     /// <inheritdoc/>
@@ -135,8 +130,6 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
 
     private static CommandResult ErrorOf(string text) => new(CommandStatus.Error, RespWriter.ErrorOf(text));
 
-    private static bool IsValidId(string? id) => id is not null && KeyRules.FindError(id) is null;
-
     private static bool Grows(Command command) =>
         command is ClientCommand client && client.Flags.HasFlag(CommandFlags.Grows);
 
@@ -204,24 +197,6 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
                 bool isOverQuota = isQuotaEnforced && keys.IsStoreFull && Grows(client);
                 CommandContext.Require(!isOverQuota, Errors.StoreIsFull(keys));
                 ExecuteSpec(client, keys, reply);
-                break;
-            case ReadElements read:
-                read.Evaluate(keys, reply, pageBytes);
-                break;
-            case ReadQueues read:
-                read.Evaluate(keys, reply, pageBytes);
-                break;
-            case ImmediateReply immediate:
-                reply.Raw(immediate.Reply);
-                break;
-            case SetEventFlags events:
-                keys.SetEventFlags(events.Flags);
-                break;
-            case ExtendAckDeadline extend:
-                UnackedPops.Extend(keys, extend.Id, extend.VisibilityTimeout);
-                break;
-            case AckPop ack:
-                keys.DeleteExisting(UnackedPops.KeyOf(ack.Id));
                 break;
             default:
                 reply.Raw(((StoreCommand)command).Evaluate(keys));

@@ -35,15 +35,12 @@ public sealed class CommandThread(TimeProvider time, Action<string>? onStuck = n
     public async Task RunAsync(Action evaluate, CommandClock clock, Func<Task>? handOver = null)
     {
         ArgumentNullException.ThrowIfNull(clock);
-        var evaluation = new Task(
-            () =>
-            {
-                _processorTime ??= ThreadClock.OfCurrentThread();
-                clock.ProcessorTime = _processorTime;
-                evaluate();
-            },
-            TaskCreationOptions.RunContinuationsAsynchronously
-        );
+        var evaluation = new Task(() =>
+        {
+            _processorTime ??= ThreadClock.OfCurrentThread();
+            clock.ProcessorTime = _processorTime;
+            evaluate();
+        });
         Enqueue(evaluation);
         if (onStuck is not null && !await MakesProgressAsync(evaluation, clock))
         {
@@ -95,6 +92,7 @@ public sealed class CommandThread(TimeProvider time, Action<string>? onStuck = n
 
     private void Serve()
     {
+        NodeScheduler.AllowInlining(); // an idle node takes a result on this thread
         while (Dequeue() is { } evaluation)
         {
             evaluation.RunSynchronously(TaskScheduler.Default);

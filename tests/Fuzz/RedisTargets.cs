@@ -105,7 +105,7 @@ internal static class RedisTargets
     }
 
     private static KeySpace NewKeySpace() =>
-        new([], DateTimeOffset.UnixEpoch.AddYears(50), AwakeTime.Clock, new Random(0))
+        new([], DateTimeOffset.UnixEpoch.AddYears(50), AwakeTime.Clock, seed: 0)
         {
             Store = new MemoryStore(Guid.Empty, TimeProvider.System).OpenSnapshot(),
         };

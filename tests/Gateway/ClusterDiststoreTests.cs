@@ -42,7 +42,7 @@ public sealed class ClusterDiststoreTests
         nodes["b"].Answer = static (method, args) =>
             method switch
             {
-                "FindManyLocallyAsync" => new ReadResult?[] { Found("key") },
+                "ReadBatchAsync" => new ReadResult?[] { Found("key") },
                 "GetAsync" => Found((string)args[0]!),
                 "ListAsync" => new Reply<ListResult>(new([], null, default), Node: "b"),
                 _ => null,

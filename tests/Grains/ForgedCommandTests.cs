@@ -1,7 +1,6 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
@@ -126,7 +125,8 @@ public sealed class ForgedCommandTests
             allowsFlush: true,
             store: node => new SlowStore(node)
             {
-                OnWrite = async request => Carry(await node.WriteAsync(_requests.Check(Carry<CommandRequest>(request)))),
+                OnWrite = async request =>
+                    Carry(await node.WriteAsync(_requests.Check(Carry<CommandRequest>(request)))),
                 OnQuery = async request => Carry(await node.QueryAsync(_requests.CheckQuery(Carry(request)))),
             }
         );

@@ -71,7 +71,8 @@ public sealed class MessageTextTests : IDisposable
             new ForwardedWrite(4, new Write(text, null).AsRequest(new IdempotencyToken(text, [1]))),
             new Transaction(
                 [new Write(text, null, Kind: WriteKind.Add, Increment: 3)],
-                [new KeyCondition(text, Condition.Absent)]),
+                [new KeyCondition(text, Condition.Absent)]
+            ),
         ];
 
     private byte[] Serialized(object[] sent)

@@ -1,6 +1,5 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Tests.Common.Redis;

@@ -1,6 +1,5 @@
 using System.Reflection;
 using Diststore.Contracts;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -30,7 +29,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
     private static readonly (string Callers, Type Interface, string Calls)[] Rights =
     [
         (Gateways, typeof(IMembersGrain), "Poll"),
-        (Gateways, typeof(INodeGrain), "Get FindManyLocally ReadFirst ReadSnapshot Query List ReadChanges CallBroker"),
+        (Gateways, typeof(INodeGrain), "Get ReadBatch ReadFirst ReadSnapshot Query List ReadChanges CallBroker"),
         (Gateways, typeof(INodeGrain), "Write ExchangeCommandChunk GetGatewayInvalidations"),
         (Gateways, typeof(IAdminGrain), "GetStatus GetStats GetHotKeys GetEvents ReportStats"),
         (Admins, typeof(IAdminGrain), "StartBackup Maintain ForceElection Report ChangeConfiguration"),
@@ -133,7 +132,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         Func<Task>[] invalid =
         [
             () => node.GetAsync(SystemKeys.IdempotencyExpiredThrough, default),
-            () => node.FindManyLocallyAsync(["key", "\0"]),
+            () => node.ReadBatchAsync(["key", "\0"]),
             () => WriteAsync(new Write(SystemKeys.IdempotencyExpiredThrough, [1])),
             () => RunAsync(new Transaction(tooMany, [])),
             () => WriteAsync(new Write("key", [1]), new IdempotencyToken("other", [])),
@@ -142,20 +141,17 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
             () => RunAsync(new Transaction([], [], IsSingleKey: true)),
             () => WriteAsync(new Write("key", [1], TimeToLive: TimeSpan.MaxValue)),
             () => RunAsync(new Transaction([], [new KeyCondition("key", null!)])),
+            () => WriteAsync(new Write("key", [1], Condition: new Condition(new VersionMatch(false, null!), null))),
             () =>
                 WriteAsync(
-                        new Write("key", [1], Condition: new Condition(new VersionMatch(false, null!), null))
-                    ),
+                    new Write("key", [1]),
+                    new IdempotencyToken(SystemKeys.IdempotencyRecord(new byte[32]), null!)
+                ),
             () =>
                 WriteAsync(
-                        new Write("key", [1]),
-                        new IdempotencyToken(SystemKeys.IdempotencyRecord(new byte[32]), null!)
-                    ),
-            () =>
-                WriteAsync(
-                        new Write("key", [1]),
-                        new IdempotencyToken("\0r" + new string('x', 64), new byte[32], TimeSpan.FromSeconds(1))
-                    ),
+                    new Write("key", [1]),
+                    new IdempotencyToken("\0r" + new string('x', 64), new byte[32], TimeSpan.FromSeconds(1))
+                ),
             () => RunAsync(new Transaction([new Write("key", [1]), new Write("key", [2])], [])),
             () => WriteAsync(new Write("key", [1], "text/plain\r\nx: y")),
             () => node.WriteAsync(new CommandRequest([], Confirmed: ["key"])),

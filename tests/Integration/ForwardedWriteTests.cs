@@ -3,7 +3,6 @@ using System.Security.Cryptography;
 using System.Text;
 using Diststore.Cluster.Nodes;
 using Diststore.Contracts;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
@@ -112,7 +111,9 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
         Task RecordAsync(IIncomingGrainCallContext call)
         {
             object? argument = call.Request.GetArgumentCount() > 0 ? call.Request.GetArgument(0) : null;
-            CommandRequest? write = argument is ForwardedWrite forwarded ? forwarded.Request : argument as CommandRequest;
+            CommandRequest? write = argument is ForwardedWrite forwarded
+                ? forwarded.Request
+                : argument as CommandRequest;
             if (write is not null)
             {
                 unchunkedSizes.Add(write.SizeBytes);

@@ -143,10 +143,10 @@ public sealed class PlacementTests(ITestOutputHelper output)
         }
 
         INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name);
-        ReadResult?[] results = await grain.FindManyLocallyAsync(["k0", "k1", "nope"]);
+        ReadResult?[] results = await grain.ReadBatchAsync(["k0", "k1", "nope"]);
         Assert.Equal([true, false, false], results.Select(result => result is not null));
         await Assert.ThrowsAnyAsync<ArgumentException>(() =>
-            grain.FindManyLocallyAsync(new string[BatchLimits.MaxRequests + 1])
+            grain.ReadBatchAsync(new string[BatchLimits.MaxRequests + 1])
         );
     }
 

@@ -3,7 +3,6 @@ using System.Net;
 using System.Text;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Reads;

@@ -101,7 +101,7 @@ public sealed class BatchTests : IDisposable
     public void The_events_of_a_batch_are_limited_by_their_size()
     {
         string key = new('k', KeyRules.MaxBytes);
-        var keys = new KeySpace(new() { [key] = default }, default, _time, new Random(1))
+        var keys = new KeySpace(new() { [key] = default }, default, _time, seed: 1)
         {
             EventFlags = KeyEventMask.Channels | KeyEventMask.Expired,
         };
@@ -117,7 +117,7 @@ public sealed class BatchTests : IDisposable
     [Fact]
     public void A_value_that_the_batch_has_taken_never_changes()
     {
-        var keys = new KeySpace(new() { ["bits"] = default }, default, _time, new Random(1));
+        var keys = new KeySpace(new() { ["bits"] = default }, default, _time, seed: 1);
         keys.Overwrite("bits", offset: 0, [1]);
         Entry taken = keys.Commit()[0];
 
@@ -130,7 +130,7 @@ public sealed class BatchTests : IDisposable
     public void A_long_leaf_keeps_its_encoding_through_many_changes()
     {
         var engine = new CommandEngine();
-        var keys = new KeySpace(new() { ["hash"] = default }, default, _time, new Random(1));
+        var keys = new KeySpace(new() { ["hash"] = default }, default, _time, seed: 1);
         var random = new Random(1);
         Dictionary<string, string> expected = [];
         for (int i = 0; i < 2000; i++)
@@ -141,7 +141,7 @@ public sealed class BatchTests : IDisposable
             string command = deletes ? $"HDEL hash {field}" : $"HSET hash {field} {expected[field]}";
             engine.Execute(TestCommands.Parse(command), keys);
 
-            RootPage stored = CollectionValues.ReadTrees(ValueKind.Hash, keys.ValueOf("hash") ?? [0, 0, 0, 0])[0];
+            RootPage stored = CollectionValues.ReadTrees(count: 1, keys.ValueOf("hash") ?? [0, 0, 0, 0])[0];
             Assert.Equal(
                 expected.Values.Sum(static value => value.Length),
                 stored.Page.Items.Sum(static item => item.Value.Length)
@@ -244,7 +244,7 @@ public sealed class BatchTests : IDisposable
     {
         var engine = new CommandEngine(log: _log);
         var damaged = new Entry("secret", [0x80], new ValueFormat((byte)ValueKind.Hash, null), new LogPosition(1, 1));
-        var keys = new KeySpace(new() { ["secret"] = KeyState.Of(damaged) }, default, _time, new Random(1));
+        var keys = new KeySpace(new() { ["secret"] = KeyState.Of(damaged) }, default, _time, seed: 1);
 
         engine.Execute(TestCommands.Parse("HGETALL secret"), keys);
         CommandResult result = engine.Execute(TestCommands.Parse("HGETALL secret"), keys);
@@ -453,7 +453,12 @@ public sealed class BatchTests : IDisposable
         _tokens++;
         byte[] hash = [_tokens, .. new byte[31]];
         var position = new CommittedPosition(Guid.Empty, Sequence: 0);
-        var token = new IdempotencyToken(SystemKeys.IdempotencyRecord(hash), hash, TimeSpan.Zero, position);
+        var token = new IdempotencyToken(
+            SystemKeys.IdempotencyRecord(hash),
+            Fingerprint: null,
+            TimeSpan.Zero,
+            position
+        );
         return new CommandRequest(
             [
                 [.. commands.Select(TestCommands.Parse)],
@@ -511,7 +516,7 @@ public sealed class BatchTests : IDisposable
                 key => _entries.TryGetValue(key, out Entry? entry) ? KeyState.Of(entry) : default
             );
 
-        var keys = new KeySpace(states, _time.GetUtcNow(), _time, new Random(1))
+        var keys = new KeySpace(states, _time.GetUtcNow(), _time, seed: 1)
         {
             Store = new MemoryStore(Guid.Empty, _time, StoreState.Empty, _entries.Values).OpenSnapshot(),
             FirstPosition = new LogPosition(1, _logEnd.Sequence + 1),

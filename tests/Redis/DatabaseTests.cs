@@ -1,5 +1,4 @@
 using System.Text;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Tests.Common.Redis;

@@ -1,4 +1,3 @@
-using Diststore.Core.Model;
 using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common.Redis;
 

@@ -16,7 +16,7 @@ public sealed class GeoAndSortTests
     public GeoAndSortTests()
     {
         var time = new TestTime();
-        _keys = new KeySpace([], now: default, time, new Random(1))
+        _keys = new KeySpace([], now: default, time, seed: 1)
         {
             Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
         };

@@ -25,7 +25,7 @@ public sealed class PageTreeTests
     public PageTreeTests()
     {
         var time = new TestTime();
-        _keys = new KeySpace([], DateTimeOffset.UnixEpoch, time, new Random(1))
+        _keys = new KeySpace([], DateTimeOffset.UnixEpoch, time, seed: 1)
         {
             Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
         };

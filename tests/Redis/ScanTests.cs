@@ -228,7 +228,7 @@ public sealed class ScanTests
             time.Advance(TimeSpan.FromMilliseconds(10));
             return result;
         });
-        var keys = new KeySpace([], now: default, time, new Random(1)) { Store = slow };
+        var keys = new KeySpace([], now: default, time, seed: 1) { Store = slow };
         Command script = TestCommands.Parse("EVAL for\ti=1,300\tdo\tredis.call('scan',0)end 0");
 
         Assert.EndsWith("more than 1 s", new CommandEngine().Execute(script, keys).Text(), StringComparison.Ordinal);

@@ -448,7 +448,7 @@ public sealed class ScriptFunctionTests
             [SystemKeys.ScriptPrefix + "recent"] = default,
             [SystemKeys.ScriptPrefix + "loaded"] = default,
         };
-        var keys = new KeySpace(emptyLists, default, time ?? new TestTime(), new Random(seed))
+        var keys = new KeySpace(emptyLists, default, time ?? new TestTime(), seed)
         {
             Store = DispatchProxy.Create<IKeyReader, FailingStore>(),
         };

@@ -15,7 +15,7 @@ internal sealed class ScriptRunner
     {
         byte[][] arguments = [.. ((string[])["EVAL", script, "0", .. input]).Select(Encoding.Latin1.GetBytes)];
         var time = new TestTime();
-        var keys = new KeySpace([], default, time, new Random(0))
+        var keys = new KeySpace([], default, time, seed: 0)
         {
             Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
         };

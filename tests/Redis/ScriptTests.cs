@@ -91,7 +91,7 @@ public sealed class ScriptTests
     {
         var evaluator = new CommandEngine();
         var store = new MemoryStore(Guid.NewGuid(), new TestTime());
-        var keys = new KeySpace([], default, TimeProvider.System, new Random(0)) { Store = store.OpenSnapshot() };
+        var keys = new KeySpace([], default, TimeProvider.System, seed: 0) { Store = store.OpenSnapshot() };
 
         foreach ((string script, string reason) in HostileScripts.All)
         {
@@ -271,7 +271,7 @@ public sealed class ScriptTests
     public void A_script_with_a_prefix_in_a_full_store_returns(string script, string expected)
     {
         var store = new MemoryStore(Guid.NewGuid(), new TestTime());
-        var keys = new KeySpace([], default, new TestTime(), new Random(0))
+        var keys = new KeySpace([], default, new TestTime(), seed: 0)
         {
             Store = store.OpenSnapshot(),
             GrowthRefusal = WriteRefusal.QuotaReached,
@@ -288,7 +288,7 @@ public sealed class ScriptTests
     public void A_token_with_a_prefix_loads_scripts_that_can_be_dropped()
     {
         var store = new MemoryStore(Guid.NewGuid(), new TestTime());
-        var keys = new KeySpace([], default, new TestTime(), new Random(0)) { Store = store.OpenSnapshot() };
+        var keys = new KeySpace([], default, new TestTime(), seed: 0) { Store = store.OpenSnapshot() };
         var scripts = new ScriptStore(keys);
         var engine = new CommandEngine();
         Load("--0", prefix: "");

@@ -361,7 +361,7 @@ public sealed class StreamTests
     private byte[] Evaluate(long unixMilliseconds, Command command)
     {
         var time = new TestTime();
-        var keys = new KeySpace(_stored, DateTimeOffset.FromUnixTimeMilliseconds(unixMilliseconds), time, new Random(1))
+        var keys = new KeySpace(_stored, DateTimeOffset.FromUnixTimeMilliseconds(unixMilliseconds), time, seed: 1)
         {
             Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
         };

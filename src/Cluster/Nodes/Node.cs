@@ -415,12 +415,12 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     public Task<Reply<Entry?[]>> ReadSnapshotAsync(MultiGetRequest query) => _reads.ReadSnapshotAsync(query.Keys);
 
     /// <summary>
-    /// Finds replicated keys on this node without any call. Returns one element for each key. The element is
-    /// <see langword="null"/> if this node has no fresh entry, or if the entry no longer fits into
-    /// <paramref name="maxBytes"/>. The first entry always fits. Thread-safe; takes no lock.
+    /// Reads replicated keys for a gateway, with one element for each key. That is <see langword="null"/> if other nodes
+    /// have not answered within a few milliseconds, or if the entry no longer fits into <paramref name="maxBytes"/>. One
+    /// entry always fits.
     /// </summary>
-    public ValueTask<ReadResult?[]> FindManyLocallyAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        _reads.FindManyLocallyAsync(keys, maxBytes);
+    public ValueTask<ReadResult?[]> ReadBatchAsync(IReadOnlyList<string> keys, long maxBytes) =>
+        _reads.ReadBatchAsync(keys, maxBytes);
 
     /// <summary>
     /// Returns the header of each key that this node holds, as an in-sync master or in the local cache; otherwise null.

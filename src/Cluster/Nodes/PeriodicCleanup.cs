@@ -17,7 +17,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     private static readonly TimeSpan IdempotencyPurgePeriod = TimeSpan.FromSeconds(2);
 
     // A learner still needs the tombstones after this sequence; long.MaxValue if no learner needs any.
-    private long LearnerNeedsTombstonesAfter => roleManager.Primary?.OtherMaster.KeepTombstonesAfter ?? long.MaxValue;
+    private long LearnerNeedsTombstonesAfter => roleManager.Primary?.Replicas.KeepTombstonesAfter ?? long.MaxValue;
 
     /// <summary>Removes expired cached entries and old tombstones until the node stops.</summary>
     public async Task RunAsync()

@@ -50,7 +50,6 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views, Fai
     /// <see cref="Timeout"/>.
     /// </summary>
     /// <param name="call">Calls the primary of the given view.</param>
-    
     /// <param name="minEpoch">If the known view has a lower epoch, the registry's view is read first.</param>
     /// <param name="cancellationToken">Stops further attempts.</param>
     public async Task<T?> CallPrimaryAsync<T>(

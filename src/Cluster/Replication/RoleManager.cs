@@ -62,7 +62,7 @@ internal sealed class RoleManager
     public PrimaryRole? Primary => _context.SchedulerOnly(_primary);
 
     /// <summary>See <see cref="ReplicaProgress.Lag"/>; null unless this node is the primary. Thread-safe.</summary>
-    public long? ReplicaLag => _primary?.OtherMaster.Lag;
+    public long? ReplicaLag => _primary?.Replicas.Lag;
 
     /// <summary>The work of a learner; <see langword="null"/> in any other role. Thread-safe.</summary>
     public Learner? Learner => _learner;

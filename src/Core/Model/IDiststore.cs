@@ -66,4 +66,3 @@ public interface IDiststore
         CancellationToken cancellationToken = default
     );
 }
-

@@ -19,7 +19,11 @@ internal sealed class IdempotentWriter(TransactionSender sender)
         if (token is not null)
         {
             bool isRepeat = headers[KnownHeaders.IdempotencyRepeat] == KnownHeaders.True;
-            token = token with { Position = IdempotencyKeys.ReadPosition(headers), Attempt = isRepeat ? Attempt.Repeat : Attempt.First };
+            token = token with
+            {
+                Position = IdempotencyKeys.ReadPosition(headers),
+                Attempt = isRepeat ? Attempt.Repeat : Attempt.First,
+            };
         }
 
         if (TokenPrincipal.NameOf(context) is { } writer)

@@ -21,7 +21,7 @@ internal sealed class LuaLimits
     private const int MaxStringBytes = 17 << 20;
     private const int MaxBytesBetweenChecks = 8 << 20;
     private const int TableCostDivisor = 8;
-    private const int MaxInstructionsBetweenChecks = 64;
+    private const int MaxInstructionsBetweenChecks = 1024;
     private const int ValuesBetweenChecks = 32;
     private const int LargeBlockBytes = 4096;
     private const int TableKeyBytes = 24; // see Node in lobject.h

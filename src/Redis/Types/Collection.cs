@@ -12,6 +12,9 @@ namespace Diststore.Redis.Types;
 /// <remarks>A new instance is empty. If it is changed and saved, it replaces the key.</remarks>
 internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int pageBytes)
 {
+    /// <summary>The usual <see cref="PageSplitBytes"/>. Only changes depend on it.</summary>
+    public const int DefaultPageBytes = 4096;
+
     // Hashes and sets stay inline up to a larger size, so that local caches can serve web sessions and feature flags.
     private const int MaxInlinePagesOfHashOrSet = 16;
 
@@ -45,7 +48,7 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
     public bool HasNewStaleIndexItems { get; set; }
 
     /// <summary>Opens the collection of a key. Throws <see cref="CommandException"/> if it has another type.</summary>
-    public static Collection Open(KeySpace keys, string key, ValueKind kind, int pageBytes)
+    public static Collection Open(KeySpace keys, string key, ValueKind kind, int pageBytes = DefaultPageBytes)
     {
         var collection = new Collection(keys, key, kind, pageBytes);
         if (keys.Find(key) is not { } header)
@@ -62,7 +65,7 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
         collection.TreeId = header.Format.Tree;
         if (collection.TreeId is null)
         {
-            collection._inlineRoots = TreeCache.Read(keys, key, keys.ValueOf(key)!, collection.Parse);
+            collection._inlineRoots = TreeCache.Read(keys, key, keys.ValueOf(key)!, collection._trees.Length);
         }
 
         return collection;
@@ -155,8 +158,6 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
         };
         Keys.Notify(eventClass, eventName, key);
     }
-
-    private RootPage[] Parse(byte[] value) => CollectionValues.ReadTrees(Kind, value);
 
     private PageTree TreeAt(int index)
     {

@@ -39,11 +39,11 @@ internal static class CollectionValues
 
     public static int TreeCountOf(ValueKind kind) => kind is ValueKind.SortedSet or ValueKind.Stream ? 2 : 1;
 
-    /// <summary>Reads the trees of an inline collection.</summary>
-    public static RootPage[] ReadTrees(ValueKind kind, byte[] value)
+    /// <summary>Reads the one or two root pages in a value.</summary>
+    public static RootPage[] ReadTrees(int count, byte[] value, bool isForQuery = false)
     {
-        var reader = new PageReader(value);
-        return TreeCountOf(kind) == 1 ? [RootPage.Read(reader)] : [RootPage.Read(reader), RootPage.Read(reader)];
+        var reader = new PageReader(value, isForQuery);
+        return count == 1 ? [RootPage.Read(reader)] : [RootPage.Read(reader), RootPage.Read(reader)];
     }
 
     /// <summary>Returns a number whose order is that of the scores. 0.0 and -0.0 have the same one.</summary>

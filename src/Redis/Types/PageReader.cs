@@ -6,16 +6,19 @@ namespace Diststore.Redis.Types;
 /// Reads the fields that <see cref="PageWriter"/> has written. Throws <see cref="FormatException"/> if they are
 /// malformed.
 /// </summary>
-internal sealed class PageReader(byte[] bytes)
+internal sealed class PageReader(byte[] bytes, bool isForQuery = false)
 {
     private const int MaxShift = 56;
 
-    private int _position;
+    public int Position { get; set; }
+
+    /// <summary>True if the pages will not change, so that others may read the same bytes again.</summary>
+    public bool IsForQuery => isForQuery;
 
     /// <summary>All bytes, whether they were read or not.</summary>
     public byte[] All => bytes;
 
-    public bool IsAtEnd => _position == bytes.Length;
+    public bool IsAtEnd => Position == bytes.Length;
 
     /// <summary>Returns the place of the bytes whose length is at a position.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -28,17 +31,17 @@ internal sealed class PageReader(byte[] bytes)
 
     public long ReadVarint()
     {
-        (long number, _position) = VarintAt(bytes, _position);
+        (long number, Position) = VarintAt(bytes, Position);
         return number;
     }
 
     /// <summary>Reads a number of items, which cannot exceed the bytes that are left.</summary>
-    public int Length() => Checked(ReadVarint(), bytes.Length - _position);
+    public int Length() => Checked(ReadVarint(), bytes.Length - Position);
 
     public ReadOnlyMemory<byte> Bytes()
     {
-        Range field = FieldAt(bytes, _position);
-        _position = field.End.Value;
+        Range field = FieldAt(bytes, Position);
+        Position = field.End.Value;
         return bytes.AsMemory(field);
     }
 
@@ -46,7 +49,7 @@ internal sealed class PageReader(byte[] bytes)
     public int SkipItems(Span<int> offsets)
     {
         ReadOnlySpan<byte> all = bytes;
-        int position = _position;
+        int position = Position;
         int sizeBytes = 0;
         foreach (ref int offset in offsets[..^1])
         {
@@ -58,7 +61,7 @@ internal sealed class PageReader(byte[] bytes)
         }
 
         offsets[^1] = position;
-        _position = position;
+        Position = position;
         return sizeBytes;
     }
 

@@ -9,8 +9,8 @@ namespace Diststore.Redis.Types;
 /// <param name="treeIndex">The index of the tree in the collection.</param>
 internal sealed class StoredPages(Collection collection, int treeIndex)
 {
-    private readonly List<long> _freed = []; // the numbers of single pages
-    private readonly List<Subtree> _cutOff = [];
+    private List<long>? _freed; // the numbers of single pages
+    private List<Subtree>? _cutOff;
 
     public int PageSplitBytes => collection.PageSplitBytes;
 
@@ -25,7 +25,7 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
     public RootPage ReadRoot()
     {
         string key = KeyOf(number: 0);
-        return TreeCache.Read(Keys, key, ValueOf(key), static value => [RootPage.Read(new PageReader(value))])[0];
+        return TreeCache.Read(Keys, key, ValueOf(key), treeCount: 1)[0];
     }
 
     /// <summary>Loads a page unless it is loaded, and returns it.</summary>
@@ -40,7 +40,7 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
         byte[] bytes = ValueOf(KeyOf(page.Number));
         try
         {
-            page.Load(new PageReader(bytes));
+            page.Load(new PageReader(bytes, isForQuery: !Keys.IsForBatch));
             return page.Count == countInParent ? page : throw new CommandException(Errors.DamagedCollection);
         }
         catch
@@ -55,6 +55,7 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
     {
         if (page.Number != 0)
         {
+            _freed ??= [];
             _freed.Add(page.Number);
         }
     }
@@ -73,6 +74,7 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
         }
         else
         {
+            _cutOff ??= [];
             _cutOff.Add(new Subtree(treeIndex, page.Number, page.Height));
         }
     }
@@ -82,8 +84,8 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
     {
         SaveChildren(root.Page, root);
         TreeCache.Put(Keys, KeyOf(number: 0), [root]);
-        _freed.ForEach(number => Keys.DeleteExisting(KeyOf(number)));
-        if (_cutOff.Count > 0)
+        _freed?.ForEach(number => Keys.DeleteExisting(KeyOf(number)));
+        if (_cutOff is not null)
         {
             TreeTasks.DeferSubtreeDeletion(Keys, collection.TreeId!, _cutOff);
         }

@@ -11,17 +11,18 @@ namespace Diststore.Redis.Types;
 internal static class TreeCache
 {
     /// <summary>Returns the trees in the current value of a key.</summary>
-    public static RootPage[] Read(KeySpace keys, string key, byte[] value, Func<byte[], RootPage[]> parse)
+    public static RootPage[] Read(KeySpace keys, string key, byte[] value, int treeCount)
     {
         if (
             keys.Parsed.GetValueOrDefault(key) is RootPage[] cached
-            && Array.TrueForAll(cached, root => root.CachedEncoding == value)
+            && cached[0].CachedEncoding == value
+            && cached[^1].CachedEncoding == value
         )
         {
             return cached;
         }
 
-        RootPage[] roots = parse(value);
+        RootPage[] roots = CollectionValues.ReadTrees(treeCount, value, isForQuery: !keys.IsForBatch);
         Cache(keys, key, value, roots);
         return roots;
     }

@@ -269,7 +269,10 @@ internal sealed class ClientPipelines(
             _reservationId is not null && Array.Exists(pipeline, IsWatchedExec) ? _reservationId : null;
         _groupWrites ??= GroupWrites;
         var options = new SendOptions(isLarge ? default : _writeCost, isLarge, reservationId, _groupWrites);
-        return await cluster.WithReceiversAsync(PipelineOutcome.Of(await writes.SendAsync(pipeline, wait, options)), wait);
+        return await cluster.WithReceiversAsync(
+            PipelineOutcome.Of(await writes.SendAsync(pipeline, wait, options)),
+            wait
+        );
     }
 
     // Once this connection is among the group's closed ones, it must not wait for them, because it would never end.

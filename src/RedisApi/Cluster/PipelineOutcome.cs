@@ -24,7 +24,11 @@ internal readonly record struct PipelineOutcome(PipelineResult? Result, Failure?
         sent.Result switch
         {
             { Pipelines: [var result] } => new(result),
-            { Outcome: WriteOutcome.Unknown, Detail: var reason } => new(Result: null, Failure.Unknown(reason!), sent.Fencing),
+            { Outcome: WriteOutcome.Unknown, Detail: var reason } => new(
+                Result: null,
+                Failure.Unknown(reason!),
+                sent.Fencing
+            ),
             { Outcome: WriteOutcome.TooLarge, Detail: var reason } => new(Result: null, new Failure($"ERR {reason}")),
             { IsBehindLargeWrite: true } => new(Result: null, BehindLargeCommand),
             { Detail: var reason } => new(Result: null, Failure.NothingDone(reason)),

@@ -36,7 +36,12 @@ internal sealed class QuerySender
     {
         while (await wait.BeginAttemptAsync())
         {
-            Reply<PipelineResult[]> reply = await _coalescer.SendAsync(pipeline, Command.SizeOf(pipeline), wait, out int index);
+            Reply<PipelineResult[]> reply = await _coalescer.SendAsync(
+                pipeline,
+                Command.SizeOf(pipeline),
+                wait,
+                out int index
+            );
             PipelineResult? result = reply.Value is { } all && index < all.Length ? all[index] : null;
             if (result is { Results: [] })
             {
@@ -45,15 +50,15 @@ internal sealed class QuerySender
             }
 
             if (result is not null || reply.Refusal?.Code == RefusalCode.TooLarge)
- {
- return OutcomeOf(result, reply.Refusal);
+            {
+                return OutcomeOf(result, reply.Refusal);
             }
 
             // Repeat this pipeline alone, because another one in the request may have caused the refusal: for example
             // by reading an expired key whose tombstone cannot be written now.
             if (reply.IsRefused)
- {
- wait.OnFailed(reply.Refusal.Text);
+            {
+                wait.OnFailed(reply.Refusal.Text);
                 return await RepeatAsync(new([pipeline], ExpectedCost: CommandRequest.MinCostAlone), wait);
             }
         }

@@ -44,7 +44,8 @@ internal sealed class RedisCalls(
             return outcome;
         }
 
-        Drain drain = _lastDrain is { } last && last.Position == publishedAt ? last : new(publishedAt, DrainAsync(publishedAt));
+        Drain drain =
+            _lastDrain is { } last && last.Position == publishedAt ? last : new(publishedAt, DrainAsync(publishedAt));
         _lastDrain = drain;
         if (!await wait.UntilAsync(drain.Receivers) || await drain.Receivers is not { } receivers)
         {
@@ -55,7 +56,10 @@ internal sealed class RedisCalls(
 
         CommandResult WithCount(CommandResult command) =>
             command.MessageIndex is { } index
-                ? command with { Reply = RespWriter.Encode(reply => reply.Integer(receivers[index])) }
+                ? command with
+                {
+                    Reply = RespWriter.Encode(reply => reply.Integer(receivers[index])),
+                }
                 : command;
     }
 

@@ -1,7 +1,6 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Health;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;

@@ -268,7 +268,7 @@ internal sealed class CommandQueue(Session session)
         }
 
         // Reads that need the current time run at the primary.
-        var keys = new KeySpace(states, now: default, Services.Cluster.Time, Services.Random)
+        var keys = new KeySpace(states, now: default, Services.Cluster.Time, Services.Random.Next())
         {
             MaxValueBytes = Services.MaxValueBytes,
             MaxWork = MaxLocalWork + valueBytes,

@@ -76,7 +76,11 @@ public sealed class PrefixDeleter(ClusterCalls cluster, WriteSender writes)
         while (true)
         {
             var page = new DeletePage(remaining, Math.Min(limit - deleted, DeletePage.MaxLimit)) { Writer = writer };
-            WriteResult result = await writes.RunAsync(page, writes.Calls.BeginWrite(client: null), CancellationToken.None);
+            WriteResult result = await writes.RunAsync(
+                page,
+                writes.Calls.BeginWrite(client: null),
+                CancellationToken.None
+            );
             if (!result.IsAcknowledged)
             {
                 return Failed(result.Outcome, result.Detail, deleted);

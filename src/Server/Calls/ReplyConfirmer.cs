@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
-using Diststore.Server.Calls;
 
 namespace Diststore.Server.Calls;
 

@@ -8,7 +8,6 @@ namespace Diststore.Server.Calls;
 /// Puts the small pipelines, here items, that arrive while a request is under way into the next one. They then share a call, an
 /// idempotency record and their timers. Thread-safe.
 /// </summary>
-
 /// <typeparam name="TOutcome">The outcome of a request.</typeparam>
 /// <param name="time">The clock.</param>
 /// <param name="send">Sends a request.</param>

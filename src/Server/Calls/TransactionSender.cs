@@ -16,7 +16,12 @@ public sealed class TransactionSender(ClusterCalls cluster, WriteSender sender)
 
     private readonly TimeProvider _time = cluster.Time;
     private readonly WriteCalls _writes = sender.Calls;
-    private readonly ConcurrencyLimiter _large = new(MaxLargeBytes, maxWaiting: int.MaxValue, cluster.Times.MaxWait, cluster.Time);
+    private readonly ConcurrencyLimiter _large = new(
+        MaxLargeBytes,
+        maxWaiting: int.MaxValue,
+        cluster.Times.MaxWait,
+        cluster.Time
+    );
 
     /// <summary>Sends a write until it has an outcome, or its <see cref="RequestWait"/> ends.</summary>
     /// <param name="write">The write.</param>
@@ -45,9 +50,10 @@ public sealed class TransactionSender(ClusterCalls cluster, WriteSender sender)
             return WriteCalls.NotDone(wait);
         }
 
-        Task<FencedResult> sending = isRepeatedByClient || write.SizeBytes <= Write.LargeWriteBytes
-            ? SendNowAsync()
-            : _large.RunAsync(SendNowAsync, () => new(WriteCalls.NotDone(wait)), write.SizeBytes);
+        Task<FencedResult> sending =
+            isRepeatedByClient || write.SizeBytes <= Write.LargeWriteBytes
+                ? SendNowAsync()
+                : _large.RunAsync(SendNowAsync, () => new(WriteCalls.NotDone(wait)), write.SizeBytes);
         using CancellationTokenRegistration hangUp = clientGone.Register(OnHangUp);
 
         // The client's next write can arrive before its hang-up does, above all through a proxy. So the group's next
@@ -75,7 +81,9 @@ public sealed class TransactionSender(ClusterCalls cluster, WriteSender sender)
             }
 
             var request = CommandRequest.Of(write, token, sender.MaxValueBytes);
-            return isRepeatedByClient ? _writes.PassOnAsync(request, clientGone) : _writes.RepeatAsync(request, wait, clientGone);
+            return isRepeatedByClient
+                ? _writes.PassOnAsync(request, clientGone)
+                : _writes.RepeatAsync(request, wait, clientGone);
         }
 
         void OnHangUp()
@@ -88,5 +96,4 @@ public sealed class TransactionSender(ClusterCalls cluster, WriteSender sender)
 
         async Task SettleAsync() => await ((await sending).Fencing ?? Task.CompletedTask);
     }
-
-    }
+}

@@ -1,4 +1,3 @@
-using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
@@ -60,7 +59,12 @@ public sealed class WriteCalls
         Span<byte> hash = stackalloc byte[HashBytes];
         _random.NextBytes(hash);
         string recordKey = SystemKeys.IdempotencyRecord(hash);
-        return new IdempotencyToken(recordKey, Fingerprint: null, IdempotencyToken.MaxShortLifetime, _recentPosition.Value);
+        return new IdempotencyToken(
+            recordKey,
+            Fingerprint: null,
+            IdempotencyToken.MaxShortLifetime,
+            _recentPosition.Value
+        );
     }
 
     /// <summary>
@@ -137,7 +141,11 @@ public sealed class WriteCalls
         request = WithGuard(request);
         long began = _cluster.Time.GetTimestamp();
         WriteResult result = await WriteAsync(request, clientGone);
-        while (result.FoundNoPrimary && _cluster.Time.GetElapsedTime(began) < WaitTimes.Probe && !clientGone.IsCancellationRequested)
+        while (
+            result.FoundNoPrimary
+            && _cluster.Time.GetElapsedTime(began) < WaitTimes.Probe
+            && !clientGone.IsCancellationRequested
+        )
         {
             await Task.Delay(WaitTimes.RetryPause, _cluster.Time, CancellationToken.None);
             result = await WriteAsync(request, clientGone);

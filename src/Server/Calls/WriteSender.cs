@@ -46,7 +46,11 @@ public sealed class WriteSender
     {
         _cluster = cluster;
         _confirmer = new ReplyConfirmer(cluster);
-        _coalescer = new(cluster.Time, (all, clients) => SendOnceAsync(new(all), clients), new CommitDelay(cluster.Time));
+        _coalescer = new(
+            cluster.Time,
+            (all, clients) => SendOnceAsync(new(all), clients),
+            new CommitDelay(cluster.Time)
+        );
         Calls = new WriteCalls(cluster, random);
         MaxValueBytes = maxValueBytes;
     }
@@ -76,7 +80,9 @@ public sealed class WriteSender
         {
             int index = 0;
             FencedResult sent = await (
-                isAlone ? SendAloneAsync(pipeline, wait, options) : _coalescer.SendAsync(pipeline, bytes, wait, out index)
+                isAlone
+                    ? SendAloneAsync(pipeline, wait, options)
+                    : _coalescer.SendAsync(pipeline, bytes, wait, out index)
             );
             PipelineResult? own = sent.Result.Pipelines is { } all && index < all.Length ? all[index] : null;
             if (own?.Results.Length > 0)
@@ -129,14 +135,24 @@ public sealed class WriteSender
 
     private Task<FencedResult> SendAloneAsync(Command[] pipeline, RequestWait wait, in SendOptions options) =>
         SendOnceAsync(
-            new([pipeline], ExpectedCost: options.ExpectedCost, IsLarge: options.IsLarge, ReservationId: options.ReservationId),
+            new(
+                [pipeline],
+                ExpectedCost: options.ExpectedCost,
+                IsLarge: options.IsLarge,
+                ReservationId: options.ReservationId
+            ),
             new WaitingClients(wait)
         );
 
     private async Task<FencedResult> SendOnceAsync(CommandRequest request, WaitingClients clients)
     {
         IdempotencyToken token = Calls.NewToken();
-        request = request with { IdempotencyToken = token, MaxBytes = MaxValueBytes, NeedsKeyReports = _cluster.NeedsKeyReports };
+        request = request with
+        {
+            IdempotencyToken = token,
+            MaxBytes = MaxValueBytes,
+            NeedsKeyReports = _cluster.NeedsKeyReports,
+        };
         FencedResult sent = await Calls.SendOnceAsync(request, clients);
         if (sent.Result.Outcome == WriteOutcome.RecordsScarce)
         {

@@ -197,7 +197,10 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
         return new(new Reply<PipelineResult[]>([result]));
     }
 
-    public async ValueTask<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken = default)
+    public async ValueTask<WriteResult> WriteAsync(
+        CommandRequest request,
+        CancellationToken cancellationToken = default
+    )
     {
         await Task.Yield();
         foreach (Transaction transaction in request.ListTransactions())
@@ -209,7 +212,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
 
         if (Write is { } fixedAnswer)
         {
-            return fixedAnswer;
+            return fixedAnswer.IsAcknowledged ? fixedAnswer.AsResultOfRequest() : fixedAnswer;
         }
 
         if (request is { Pipelines: [[StoreCommand command]] })
@@ -232,7 +235,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
                     : default;
             }
 
-            var keys = new KeySpace(newest, DateTimeOffset.UnixEpoch, TimeProvider.System, new Random(0))
+            var keys = new KeySpace(newest, DateTimeOffset.UnixEpoch, TimeProvider.System, seed: 0)
             {
                 FirstPosition = new LogPosition(1, _sequence + 1),
             };
@@ -351,7 +354,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
         lock (_idempotencyRecords)
         {
             var states = Replicated.Values.ToDictionary(static entry => entry.Key, KeyState.Of);
-            var keys = new KeySpace(states, DateTimeOffset.UnixEpoch, TimeProvider.System, new Random(0))
+            var keys = new KeySpace(states, DateTimeOffset.UnixEpoch, TimeProvider.System, seed: 0)
             {
                 FirstPosition = new LogPosition(1, _sequence + 1),
                 Store = new SortedKeys([.. Replicated.Values.OrderBy(static entry => entry.Key, KeyOrder.Instance)]),

@@ -41,7 +41,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     /// <summary>Gets all requests but those without a position, such as probes.</summary>
     public Func<CommandRequest, Task<WriteResult>>? OnWrite { get; set; }
 
-    /// <summary>Gets the requests with transactions, and the probes.</summary>
+    /// <summary>Gets the requests with transactions.</summary>
     public Func<CommandRequest, Task<WriteResult>>? OnTransactions { get; set; }
 
     public Func<CommandRequest, Task<Reply<PipelineResult[]>>>? OnQuery { get; init; }
@@ -70,7 +70,10 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
         return RefusesReads ? Refusal.Unavailable("no master") : await node.ListAsync(query, cancellationToken);
     }
 
-    public async ValueTask<WriteResult> WriteAsync(CommandRequest request, CancellationToken cancellationToken = default)
+    public async ValueTask<WriteResult> WriteAsync(
+        CommandRequest request,
+        CancellationToken cancellationToken = default
+    )
     {
         await (BeforeWrite?.Invoke(request, cancellationToken) ?? Task.CompletedTask);
         if (WriteRefusal is { } refusal)
@@ -78,7 +81,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
             return refusal;
         }
 
-        if (OnTransactions is not null && request.Pipelines is [] or [[Transaction], ..])
+        if (OnTransactions is not null && request.Pipelines is [[Transaction], ..])
         {
             return await OnTransactions(request);
         }

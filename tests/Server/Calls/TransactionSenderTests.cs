@@ -512,7 +512,8 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
 
     private static Write Increment(string key) => new(key, Value: null, Kind: WriteKind.Add, Increment: 1);
 
-    private static TransactionSender SenderOn(ClusterCalls cluster, int maxValueBytes = int.MaxValue) => new(cluster, new WriteSender(cluster, Random.Shared, maxValueBytes));
+    private static TransactionSender SenderOn(ClusterCalls cluster, int maxValueBytes = int.MaxValue) =>
+        new(cluster, new WriteSender(cluster, Random.Shared, maxValueBytes));
 
     private static IdempotencyToken? TokenIf(bool hasOwnKey)
     {
@@ -605,7 +606,10 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         Func<CommandRequest, Task<WriteResult>> answer
     )
     {
-        _sender = SenderOn(new(_store, RedisTestServer.Times, new TestTime(), default), maxValueBytes: IntegerValue.MaxBytes);
+        _sender = SenderOn(
+            new(_store, RedisTestServer.Times, new TestTime(), default),
+            maxValueBytes: IntegerValue.MaxBytes
+        );
         await SendAsync(new Write("missing", Value: null));
         var collected = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Task<CommandRequest> held = HoldNextRequest(collected.Task);

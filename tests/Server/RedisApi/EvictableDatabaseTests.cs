@@ -1,5 +1,4 @@
 using Diststore.Cluster.Context;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;

@@ -93,7 +93,10 @@ public sealed class StoreSamples : IAsyncLifetime
                 [
                     [TestCommands.Parse("INCRBY added-by-redis 5")],
                 ],
-                Token("added-by-redis", brief) with { Fingerprint = null }
+                Token("added-by-redis", brief) with
+                {
+                    Fingerprint = null,
+                }
             ),
         ];
 

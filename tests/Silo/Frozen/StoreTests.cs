@@ -56,7 +56,7 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         using TempDirectory copy = FrozenFiles.Copy("primary", release);
         await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
         using IKeyReader snapshot = store.OpenSnapshot();
-        var keys = new KeySpace([], RecordedAt, _time, new Random(0)) { Store = snapshot };
+        var keys = new KeySpace([], RecordedAt, _time, seed: 0) { Store = snapshot };
 
         CommandResult result = new Redis.CommandEngine().Execute(
             new ReadHistory("config/", IsKey: false, PrefixSet.All),

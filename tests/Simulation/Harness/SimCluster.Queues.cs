@@ -1,5 +1,4 @@
 using Diststore.Cluster.Replication.Primary.Cleanup;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Writes;
 using Diststore.Simulation.Workloads;
 

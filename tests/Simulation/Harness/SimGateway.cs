@@ -119,7 +119,9 @@ internal sealed class SimGateway(
         RunOnSchedulerAsync(() =>
             _sender.SendAsync(
                 Transaction.Of(write),
-                clientGroup: new object(), CancellationToken.None, hasKey ? SimHttpPrograms.NewToken(Pump) : null
+                clientGroup: new object(),
+                CancellationToken.None,
+                hasKey ? SimHttpPrograms.NewToken(Pump) : null
             )
         );
 

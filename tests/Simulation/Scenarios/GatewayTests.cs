@@ -1,5 +1,4 @@
 using Diststore.Cluster.Gateways;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Simulation.Harness;

@@ -1,7 +1,6 @@
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.WhoHas;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;

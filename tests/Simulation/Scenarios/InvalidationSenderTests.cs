@@ -1,5 +1,4 @@
 using Diststore.Cluster.Nodes.WhoHas;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
 using Diststore.Simulation.Harness;

@@ -1,6 +1,5 @@
 using Diststore.Cluster.Gateways;
 using Diststore.Cluster.Nodes.WhoHas;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Simulation.Harness;

@@ -80,7 +80,7 @@ public sealed class LocalReadTests
             _cluster.Call(_cacheNode.Name, () => _cacheNode.Node!.Calls.Entries.GetLocalAsync("note")).Entry
         );
         Assert.All(_cluster.Nodes, host =>
-            Assert.Null(_cluster.Call(host, static node => node.FindManyLocallyAsync(["note"], long.MaxValue))[0])
+            Assert.Null(_cluster.Call(host, static node => node.ReadBatchAsync(["note"], long.MaxValue))[0]?.Entry)
         );
     }
 

@@ -1,4 +1,3 @@
-using Diststore.Core.Model;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
 using Diststore.Simulation.Harness;

@@ -74,7 +74,7 @@ public sealed class RelayTests
         Assert.Equal([2], FindCached()?.Entry?.Value);
 
         ReadResult? FindCached() =>
-            _cluster.Call(cut, static node => node.FindManyLocallyAsync(["key"], BatchLimits.MaxResponseBytes))[0];
+            _cluster.Call(cut, static node => node.ReadBatchAsync(["key"], BatchLimits.MaxResponseBytes))[0];
     }
 
     [Fact]

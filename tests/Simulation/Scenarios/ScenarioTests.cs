@@ -237,6 +237,7 @@ public sealed class ScenarioTests
             View.IsForced && View.Timeline != before.Timeline && View.Primary.Name == third.Name,
             $"{before} -> {View}"
         );
+        _cluster.RunFor(TimeSpan.FromSeconds(1));
         Put("kept", 3);
         Assert.Null(Get("lost"));
 

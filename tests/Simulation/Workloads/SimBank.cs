@@ -234,7 +234,9 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
             return new WriteResult(WriteOutcome.Unavailable, default, "");
         }
 
-        Task<WriteResult> request = pump.Pick(candidates).Node!.WriteAsync(transaction.ListTransactions()[0], transaction.IdempotencyToken).AsTask();
+        Task<WriteResult> request = pump.Pick(candidates)
+            .Node!.WriteAsync(transaction.ListTransactions()[0], transaction.IdempotencyToken)
+            .AsTask();
         _attempts.Add((transaction.IdempotencyToken!, request));
         await Task.WhenAny(request, Task.Delay(Timeout, clock));
         if (request.IsCompleted)

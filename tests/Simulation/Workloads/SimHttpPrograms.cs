@@ -87,8 +87,10 @@ internal sealed class SimHttpPrograms(
         {
             using var hangUp = new CancellationTokenSource();
             Task<WriteResult> writing = _sender.SendAsync(
-                Transaction.Of(
-                    new Write(key, Encoding.ASCII.GetBytes($"{number}"))), clientGroup: key, hangUp.Token, pump.Random.Next(2) == 0 ? NewToken(pump) : null
+                Transaction.Of(new Write(key, Encoding.ASCII.GetBytes($"{number}"))),
+                clientGroup: key,
+                hangUp.Token,
+                pump.Random.Next(2) == 0 ? NewToken(pump) : null
             );
             await writing.WaitAsync(pump.Pick(SimPrograms.ClientTimeouts), cluster.Time).IgnoreFailure();
             if (!writing.IsCompleted)

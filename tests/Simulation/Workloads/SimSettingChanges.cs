@@ -1,5 +1,4 @@
 using Diststore.Cluster.Context;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Views;

@@ -57,7 +57,7 @@ internal sealed class SimTrees(Pump pump, MemoryStore store)
         ValueKind kind = CollectionValues.KindOf(collection.Format);
         string? treeId = collection.Format.Tree;
         RootPage[]? roots = treeId is null
-            ? CollectionValues.ReadTrees(kind, collection.Value!)
+            ? CollectionValues.ReadTrees(CollectionValues.TreeCountOf(kind), collection.Value!)
             : ReadRoots(treeId, kind);
         pump.Require(roots is not null, $"the value of {collection.Key} is malformed");
         List<Item>[] trees = [.. roots!.Select((root, index) => ReadItems(root.Page, root, treeId, index))];

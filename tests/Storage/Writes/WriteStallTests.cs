@@ -52,8 +52,10 @@ public sealed class WriteStallTests : IDisposable
         ResumeFlushes();
 
         await _time.AdvanceUntilAsync(() => Task.FromResult(writes.IsCompleted && closed.IsCompleted));
-        var failure = await Assert.ThrowsAsync<StoreFailedException>(() => writes);
-        Assert.True(failure.IsDiskFull, failure.ToString());
+        // While a fold stalls, the writes go on until the table is full. So the next one may find the store closed.
+        Exception? thrown = await Record.ExceptionAsync(() => writes);
+        Assert.True(thrown is StoreFailedException || (isClosing && thrown is ObjectDisposedException), $"{thrown}");
+        Assert.True(store.Failure!.IsDiskFull, $"{store.Failure}");
         long acknowledged = store.State.Last.Sequence;
         await closed;
         await store.DisposeAsync();

@@ -51,19 +51,19 @@ internal sealed class PrimaryHandler(NodeContext context, RoleManager roleManage
         HandleAsync(primary => Task.FromResult(primary.FindInLog(request)));
 
     public Task<Reply<SyncKind>> StartSyncAsync(SyncStartRequest request) =>
-        HandleAsync(primary => Task.FromResult(primary.OtherMaster.StartSync(request)));
+        HandleAsync(primary => Task.FromResult(primary.Replicas.StartSync(request)));
 
     public Task<Reply<KeyPage>> ReadPageAsync(SyncPageRequest request) =>
-        HandleAsync(primary => primary.OtherMaster.ReadPageAsync(request));
+        HandleAsync(primary => primary.Replicas.ReadPageAsync(request));
 
     public Task<Reply<ChangePage>> ReadSyncChangesAsync(SyncChangesRequest request) =>
-        HandleAsync(primary => primary.OtherMaster.ReadChangesAsync(request));
+        HandleAsync(primary => primary.Replicas.ReadChangesAsync(request));
 
     public Task<Reply<bool>> StartStreamAsync(StreamRequest request) =>
-        HandleAsync(primary => Task.FromResult(primary.OtherMaster.StartStream(request)));
+        HandleAsync(primary => Task.FromResult(primary.Replicas.StartStream(request)));
 
     public Task<Reply<bool>> CheckStreamAsync(StreamRequest request) =>
-        HandleAsync(primary => Task.FromResult(primary.OtherMaster.CheckStream(request)));
+        HandleAsync(primary => Task.FromResult(primary.Replicas.CheckStream(request)));
 
     private Task<Reply<T>> HandleAsync<T>(Func<PrimaryRole, Task<Reply<T>>> handle) =>
         HandleAsync(handle, static view => Refusal.NotPrimary(view));

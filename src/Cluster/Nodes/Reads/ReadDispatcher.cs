@@ -34,6 +34,10 @@ internal sealed class ReadDispatcher(
 {
     // For look-ups whose caller may go on to search local-only entries.
     private static readonly ReadOptions WithoutAbsences = new(ReadScope.IncludingLocalOnly);
+    private static readonly ReadOptions WithOrigin = new() { IncludesOrigin = true };
+
+    // The hits of a batch wait for its misses, and so do the gateway's next batches.
+    private static readonly TimeSpan MaxMissWait = TimeSpan.FromMilliseconds(10);
 
     private string Name => context.Name;
 
@@ -108,17 +112,37 @@ internal sealed class ReadDispatcher(
         return results[..count];
     }
 
-    /// <inheritdoc cref="Node.FindManyLocallyAsync"/>
-    public async ValueTask<ReadResult?[]> FindManyLocallyAsync(IReadOnlyList<string> keys, long maxBytes)
+    /// <inheritdoc cref="Node.ReadBatchAsync"/>
+    public async ValueTask<ReadResult?[]> ReadBatchAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         IReadOnlyList<LookupResult> found = await ownDataLookup.FindManyAsync(keys, maxBytes);
-        var hits = new ReadResult?[keys.Count];
+        var results = new ReadResult?[keys.Count];
+        List<(int Index, Task<ReadResult> Read)> misses = [];
         for (int i = 0; i < found.Count; i++)
         {
-            hits[i] = ToHit(found[i], WithoutAbsences with { IncludesOrigin = true });
+            results[i] = ToHit(found[i], WithOrigin);
+            if (results[i] is null)
+            {
+                misses.Add((i, GetAsync(keys[i], WithOrigin, CancellationToken.None).AsTask()));
+            }
         }
 
-        return hits;
+        await Task.WhenAll(misses.Select(static miss => miss.Read))
+            .WaitAsync(MaxMissWait, context.Time)
+            .IgnoreFailure();
+        long bytes = results.Sum(static result => (long)(result?.Entry?.SizeBytes ?? 0));
+        foreach ((int index, Task<ReadResult> read) in misses.Where(static miss => miss.Read.IsCompletedSuccessfully))
+        {
+            ReadResult result = await read;
+            int size = result.Entry?.SizeBytes ?? 0;
+            if (MultiGetResult.IsKnown(result) && (bytes == 0 || bytes + size <= maxBytes))
+            {
+                results[index] = result;
+                bytes += size;
+            }
+        }
+
+        return results;
     }
 
     /// <summary>Reads a key that this node holds, replicated or local-only. Fetches nothing from other nodes.</summary>

@@ -38,8 +38,7 @@ public sealed class WriteForwardingLimiter(
     /// Returns the size with which a request counts. A large command does not count, because it travels in chunks, and
     /// would keep other writes waiting for as long as it runs.
     /// </summary>
-    public static int BytesOf(CommandRequest request) =>
-        request.IsLarge ? 0 : request.SizeBytes;
+    public static int BytesOf(CommandRequest request) => request.IsLarge ? 0 : request.SizeBytes;
 
     /// <summary>Forwards a request within the limit, or calls <paramref name="reject"/>.</summary>
     public Task<T> RunAsync<T>(CommandRequest request, Func<Task<T>> forward, Func<T> reject)

@@ -29,7 +29,12 @@ internal static class IdempotencyRecord
         }
 
         byte format = token.IsShortLived ? ShortLivedFormat : NormalFormat;
-        return [format, .. fingerprint.AsSpan(0, FingerprintBytesOf(format)), .. TransactionReply.OutcomeIn(only.Reply!)];
+        return
+        [
+            format,
+            .. fingerprint.AsSpan(0, FingerprintBytesOf(format)),
+            .. TransactionReply.OutcomeIn(only.Reply!),
+        ];
     }
 
     /// <summary>
@@ -64,7 +69,7 @@ internal static class IdempotencyRecord
     /// <summary>
     /// Encodes the record of a random key. Each pipeline has the epoch and the sequence of its
     /// messages, or two zeros, and the number of its results. Each result has its status, the index of its message plus
-    /// one, the length of its reply, and the reply. 
+    /// one, the length of its reply, and the reply.
     /// </summary>
     public static byte[] OfPipelines(PipelineResult[] pipelines)
     {
@@ -124,5 +129,4 @@ internal static class IdempotencyRecord
             ShortLivedFormat => FingerprintBytes / 2,
             _ => 0,
         };
-
-    }
+}

@@ -53,7 +53,7 @@ internal sealed class PrimaryRole
         // Replication. If a part needs one that is created later, it gets a callback.
         _log = new LogTail(context.State);
         var registry = new RegistryRequests(context, State, views);
-        OtherMaster = new ReplicaProgress(
+        Replicas = new ReplicaProgress(
             context,
             State,
             _log,
@@ -64,7 +64,7 @@ internal sealed class PrimaryRole
             readSource,
             WakeWrites
         );
-        Verifier = new PrimaryVerifier(context, State, OtherMaster, registry, views, readLease, readSource);
+        Verifier = new PrimaryVerifier(context, State, Replicas, registry, views, readLease, readSource);
 
         // Messages and changes, for the processes that poll this primary.
         Broker = new PubSubBroker(context, State, Verifier, roleManager.Backlog);
@@ -82,8 +82,8 @@ internal sealed class PrimaryRole
         // The write loop.
         _clockVote = new ClockVote(context, State);
         Handover = new Handover(context, State, _log, registry, Watchers);
-        var historyShare = new HistoryShare(context, OtherMaster);
-        _evaluator = new BatchEvaluator(context, State, _log, OtherMaster, Broker, Handover, historyShare, timeJumps);
+        var historyShare = new HistoryShare(context, Replicas);
+        _evaluator = new BatchEvaluator(context, State, _log, Replicas, Broker, Handover, historyShare, timeJumps);
         var eviction = new Eviction(context);
         var spaceReclaimer = new SpaceReclaimer(
             context,
@@ -101,7 +101,7 @@ internal sealed class PrimaryRole
             WriteScheduler,
             spaceReclaimer,
             _evaluator,
-            OtherMaster,
+            Replicas,
             Verifier,
             Broker,
             readLease,
@@ -125,7 +125,7 @@ internal sealed class PrimaryRole
     public WriteScheduler WriteScheduler { get; }
 
     /// <summary>The other master: the secondary, or a learner.</summary>
-    public ReplicaProgress OtherMaster { get; }
+    public ReplicaProgress Replicas { get; }
 
     public PrimaryVerifier Verifier { get; }
 
@@ -150,7 +150,7 @@ internal sealed class PrimaryRole
         | ProblemIf(State.HasStoreFailed, PrimaryProblems.DiskFailed)
         | ProblemIf(!State.HasEnoughInSync, PrimaryProblems.TooFewInSync)
         | ProblemIf(State.IsInTransition, PrimaryProblems.Changing)
-        | ProblemIf(OtherMaster.IsMissing, PrimaryProblems.SecondaryLost)
+        | ProblemIf(Replicas.IsMissing, PrimaryProblems.SecondaryLost)
         | ProblemIf(State.LacksSecondDisk, PrimaryProblems.NoSecondDisk)
         | State.WitnessTrouble;
 
@@ -174,7 +174,7 @@ internal sealed class PrimaryRole
     public void Enter(MasterView view)
     {
         State.Enter(view);
-        OtherMaster.Enter(view);
+        Replicas.Enter(view);
         Broker.Wake();
         _writes.Wake();
     }
@@ -200,7 +200,7 @@ internal sealed class PrimaryRole
         _writes.FailAll("the primary changed before the write was acknowledged", WriteOutcome.NotPrimary);
         Watchers.Wake();
         Broker.Wake();
-        OtherMaster.End();
+        Replicas.End();
     }
 
     /// <summary>
@@ -214,7 +214,7 @@ internal sealed class PrimaryRole
         {
             State.SetStoreFailed();
             _context.Log.StoreFailed(reason);
-            OtherMaster.AbandonLearner();
+            Replicas.AbandonLearner();
         }
 
         _writes.FailAll(RefusalText.DiskFailed, WriteOutcome.Unavailable);
@@ -250,6 +250,6 @@ internal sealed class PrimaryRole
         _onApplied(batch);
         Broker.OnApplied(batch);
         Watchers.Wake();
-        OtherMaster.Wake();
+        Replicas.Wake();
     }
 }

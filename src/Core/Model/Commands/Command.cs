@@ -3,9 +3,9 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Model.Commands;
 
 /// <summary>
-/// A step of the state machine, which the primary evaluates against the newest state of its keys. The primary
-/// knows what a <see cref="Writes.Transaction"/> means, and the <see cref="ICommandEngine"/> all other commands. A command writes ordinary entries, so replication, caches
-/// and backups know nothing of commands.
+/// A step of the state machine, which the primary evaluates against the newest state of its keys. It is a
+/// <see cref="Writes.Transaction"/> of the HTTP API, a Redis command, or a <see cref="StoreCommand"/>. A command writes
+/// ordinary entries, so replication, caches and backups know nothing of commands.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.command")]
 public abstract record Command
@@ -64,6 +64,9 @@ public abstract record Command
 
     /// <summary>Returns the sum of the commands' <see cref="SizeBytes"/>.</summary>
     public static int SizeOf(Command[] commands) => commands.Sum(static command => command.SizeBytes);
+
+    /// <summary>Returns whether a member that has come from another process is a valid key or id.</summary>
+    public static bool IsValidKey(string? key) => key is not null && KeyRules.FindError(key) is null;
 }
 
 /// <summary>The kinds of work that a command can need. Each includes the kinds before it.</summary>

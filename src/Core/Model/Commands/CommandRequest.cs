@@ -41,6 +41,7 @@ public sealed record CommandRequest(
 {
     /// <summary>The size in bytes above which a write, or its reply, travels between processes in chunks.</summary>
     public const int MaxUnchunkedBytes = 8 << 20;
+
     /// <summary>
     /// The <see cref="ExpectedCost"/> of a query that is probably cheap, but may take as long as it needs.
     /// </summary>
@@ -72,7 +73,13 @@ public sealed record CommandRequest(
 
     /// <summary>Returns a request of one command.</summary>
     public static CommandRequest Of(Command command, IdempotencyToken? token = null, long maxBytes = int.MaxValue) =>
-        new([[command]], token, maxBytes);
+        new(
+            [
+                [command],
+            ],
+            token,
+            maxBytes
+        );
 
     /// <summary>Returns the time for which a sender waits for the answer.</summary>
     /// <param name="usual">The time for a short request. A chunked one gets it again for each 4 MiB.</param>
@@ -103,17 +110,25 @@ public sealed record CommandRequest(
 
     /// <summary>Returns this request with another <see cref="IdempotencyToken.Position"/>.</summary>
     public CommandRequest WithPosition(CommittedPosition? position) =>
-        this with { IdempotencyToken = IdempotencyToken! with { Position = position } };
+        this with
+        {
+            IdempotencyToken = IdempotencyToken! with { Position = position },
+        };
 
     /// <summary>Returns this request with another <see cref="IdempotencyToken.Attempt"/>.</summary>
     public CommandRequest As(Attempt attempt) =>
-        this with { IdempotencyToken = IdempotencyToken! with { Attempt = attempt } };
+        this with
+        {
+            IdempotencyToken = IdempotencyToken! with { Attempt = attempt },
+        };
 
     /// <summary>Returns the request that fences this one.</summary>
     public CommandRequest AsFence() =>
         As(Attempt.Fence) with
         {
-            Pipelines = Array.ConvertAll(Pipelines, static pipeline => Array.ConvertAll(pipeline, static one => one.WithoutValues())),
+            Pipelines = Array.ConvertAll(Pipelines, static pipeline =>
+                Array.ConvertAll(pipeline, static one => one.WithoutValues())
+            ),
         };
 }
 

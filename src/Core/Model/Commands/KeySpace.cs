@@ -4,7 +4,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Model.Writes;
+using Diststore.Core.Storage;
 
 namespace Diststore.Core.Model.Commands;
 
@@ -43,6 +43,8 @@ public sealed class KeySpace
 
     private readonly Dictionary<string, Change> _changed = [];
 
+    private readonly int _seed;
+
     // The savepoints, the outermost first. Only the first _savepointCount are open; the others wait for reuse.
     private readonly List<Savepoint> _savepoints = [];
 
@@ -57,18 +59,18 @@ public sealed class KeySpace
     private long _workAtClockReading;
     private long _readBytes; // by the current command
     private long _writtenBytes; // by the current command
-    
+
     private int _eventBytes; // of Events
     private int _changedBeforeCommand; // entries
 
     /// <summary>Creates the keys of a batch, from the <paramref name="stored"/> states that were read ahead.</summary>
-    public KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, TimeProvider time, Random random)
+    public KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, TimeProvider time, int seed)
     {
         Stored = stored;
         Now = now;
         Clock = new CommandClock(time);
         Clock.Restart();
-        Random = random;
+        _seed = seed;
     }
 
     /// <summary>The time on the primary's clock. It is the same for all commands of a batch.</summary>
@@ -78,7 +80,7 @@ public sealed class KeySpace
     public CommandClock Clock { get; }
 
     /// <summary>The random number generator, for commands that are not <see cref="CostClass.Light"/>.</summary>
-    public Random Random { get; }
+    public Random Random => field ??= new Random(_seed); // seeding costs more than most commands
 
     /// <summary>The limits of each command.</summary>
     public CommandLimits Limits { get; internal init; } = CommandLimits.Normal;
@@ -112,6 +114,9 @@ public sealed class KeySpace
 
     /// <summary>True if writes that store more must be refused.</summary>
     public bool IsStoreFull => GrowthRefusal != WriteRefusal.None;
+
+    /// <summary>True for the keys of a batch, and false for those of a query.</summary>
+    public bool IsForBatch => FirstPosition != default;
 
     /// <summary>
     /// The work of all commands so far. The unit is a byte that a simple loop handles, about a nanosecond.
@@ -306,7 +311,12 @@ public sealed class KeySpace
 
     /// <summary>Stores a value, which must not change afterwards.</summary>
     public void Put(string key, byte[] value, ValueFormat format = default, DateTimeOffset? expiresAt = null) =>
-        Set(new Entry(key, value, format, PendingVersion, expiresAt));
+        Set(
+            new KeyState(
+                new EntryHeader(key, PendingVersion, IsTombstone: false, value.Length, format, expiresAt),
+                value
+            )
+        );
 
     /// <summary>
     /// Replaces a part of a value, and keeps its format and its expiry. Zeros extend a value that is too short or
@@ -548,7 +558,11 @@ public sealed class KeySpace
     {
         foreach (Change change in _changed.Values)
         {
-            take(change.Entry, change.Writer);
+            EntryHeader header = change.State.Header!;
+            take(
+                new Entry(header.Key, change.State.Value, header.Format, header.Version, header.ExpiresAt),
+                change.Writer
+            );
         }
 
         _changed.Clear();
@@ -564,7 +578,7 @@ public sealed class KeySpace
     {
         if (_changed.TryGetValue(key, out Change change))
         {
-            return KeyState.Of(change.Entry);
+            return change.State;
         }
 
         if (!Stored.TryGetValue(key, out KeyState state) || (needsValue && state is { Live: not null, Value: null }))
@@ -597,12 +611,16 @@ public sealed class KeySpace
 
     private KeyState Bury(string key, string? writer)
     {
-        Entry tombstone = TombstoneOf(key);
+        KeyState tombstone = TombstoneOf(key);
         _changed[key] = new Change(tombstone, CommandNumber: -1, writer);
-        return KeyState.Of(tombstone);
+        return tombstone;
     }
 
-    private static Entry TombstoneOf(string key) => new(key, Value: null, Format: default, PendingVersion);
+    private static KeyState TombstoneOf(string key) =>
+        new(
+            new EntryHeader(key, PendingVersion, IsTombstone: true, ValueBytes: 0, Format: default, ExpiresAt: null),
+            Value: null
+        );
 
     // Without the sorted set, a script that scans a million keys would go through all of them for each page.
     private SortedSet<string> KnownKeysFrom(string prefix, string? after)
@@ -615,7 +633,7 @@ public sealed class KeySpace
 
     private KeyState Load(string key, bool needsValue)
     {
-        KeyState state = Clock.WaitForDisk(() => Store!.Read(key, needsValue), isCounted: QueryTimeLimit is not null);
+        KeyState state = Store is MemoryReader memory ? memory.Read(key, needsValue) : ReadFromDisk(key, needsValue);
         Stored[key] = state;
         _sortedKeys?.Add(key);
         int bytes = Entry.SizeOfKey(key) + (state.Value?.Length ?? 0);
@@ -624,8 +642,12 @@ public sealed class KeySpace
         return state;
     }
 
-    private void Set(Entry entry)
+    private KeyState ReadFromDisk(string key, bool needsValue) =>
+        Clock.WaitForDisk(() => Store!.Read(key, needsValue), isCounted: QueryTimeLimit is not null);
+
+    private void Set(KeyState state)
     {
+        EntryHeader entry = state.Header!;
         if (!SystemKeys.IsSystem(entry.Key))
         {
             // The batch must know the entry that is replaced, because that may refer to a tree.
@@ -649,17 +671,19 @@ public sealed class KeySpace
             _savepoints[_savepointCount - 1].PreviousChanges.TryAdd(entry.Key, wasChanged ? former : null);
         }
 
-        _changed[entry.Key] = new Change(entry, _commandNumber, _writer);
-        if (wasChanged && former.Entry.Value is { } replaced && replaced != entry.Value)
+        _changed[entry.Key] = new Change(state, _commandNumber, _writer);
+        if (wasChanged && former.State.Value is { } replaced && replaced != state.Value)
         {
             _privateValues?.Share(replaced); // otherwise all replaced values would stay in memory
         }
 
         // An entry that is overwritten within the batch never reaches the disk.
-        int overwrittenBytes = wasChanged ? former.Entry.SizeBytes : 0;
-        UsedBytes += entry.SizeBytes - overwrittenBytes + (overwrittenBytes / CopyCostDivisor);
+        int keyBytes = Entry.SizeOfKey(entry.Key);
+        int bytes = keyBytes + entry.ValueBytes;
+        int overwrittenBytes = wasChanged ? keyBytes + former.State.Header!.ValueBytes : 0;
+        UsedBytes += bytes - overwrittenBytes + (overwrittenBytes / CopyCostDivisor);
         bool wasChangedByThisCommand = wasChanged && former.CommandNumber == _commandNumber;
-        AddWrite(wasChangedByThisCommand ? entry.SizeBytes - overwrittenBytes : entry.SizeBytes);
+        AddWrite(wasChangedByThisCommand ? bytes - overwrittenBytes : bytes);
         if (_changed.Count - _changedBeforeCommand > Limits.WrittenEntries)
         {
             throw new WorkLimitException($"it changes more than {Limits.WrittenEntries} keys", LimitKind.Bytes);
@@ -671,7 +695,6 @@ public sealed class KeySpace
     {
         if (replaced is not null && replaced.Version != PendingVersion && HistoryKeys.Contains(replaced.Key))
         {
-            
             UsedBytes += replaced.ValueBytes;
         }
     }
@@ -702,7 +725,7 @@ public sealed class KeySpace
         }
     }
 
-    private readonly record struct Change(Entry Entry, int CommandNumber, string? Writer);
+    private readonly record struct Change(KeyState State, int CommandNumber, string? Writer);
 
     private readonly record struct Counters(
         int Writes,

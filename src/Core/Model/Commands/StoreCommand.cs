@@ -1,6 +1,6 @@
 namespace Diststore.Core.Model.Commands;
 
-/// <summary>A command of the store itself, which needs no engine to know its meaning.</summary>
+/// <summary>A command for a process's own work, which checks and evaluates itself.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.storecommand")]
 public abstract record StoreCommand : Command
 {

@@ -34,13 +34,14 @@ public sealed record Transaction(
 
     /// <inheritdoc/>
     public override string[] ValueKeys =>
-        field ??= Operations is [{ Kind: WriteKind.PutOrDelete }] && Conditions is []
-            ? []
-            :
-            [
-                .. Operations.Where(static one => one.Kind != WriteKind.PutOrDelete).Select(static one => one.Key),
-                .. Conditions.Where(static one => one.Value is not null).Select(static one => one.Key),
-            ];
+        field ??=
+            Operations is [{ Kind: WriteKind.PutOrDelete }] && Conditions is []
+                ? []
+                :
+                [
+                    .. Operations.Where(static one => one.Kind != WriteKind.PutOrDelete).Select(static one => one.Key),
+                    .. Conditions.Where(static one => one.Value is not null).Select(static one => one.Key),
+                ];
 
     /// <inheritdoc/>
     public override CostClass Cost => CostClass.Light;
@@ -54,7 +55,10 @@ public sealed record Transaction(
     public bool IsWellFormed =>
         Operations.Length <= MaxOperations
         && Conditions.Length <= MaxConditions
-        && (Operations.Length == 1 || (!IsSingleKey && Operations.CountBy(static one => one.Key).Count() == Operations.Length))
+        && (
+            Operations.Length == 1
+            || (!IsSingleKey && Operations.CountBy(static one => one.Key).Count() == Operations.Length)
+        )
         && Array.TrueForAll(Operations, IsValidOperation)
         && Array.TrueForAll(Conditions, static one => one.Condition is not null && HasVersions(one.Condition));
 

@@ -56,7 +56,9 @@ public static class TransactionReply
         using var reader = new BinaryReader(new MemoryStream(reply));
         string detail = reader.ReadString();
         OperationResult whole = ReadResult(reader);
-        OperationResult[]? results = reader.ReadInt16() is not NoResults and var count ? new OperationResult[count] : null;
+        OperationResult[]? results = reader.ReadInt16() is not NoResults and var count
+            ? new OperationResult[count]
+            : null;
         foreach (ref OperationResult result in results.AsSpan())
         {
             result = ReadResult(reader);
@@ -74,7 +76,10 @@ public static class TransactionReply
             Pipelines = null,
         };
         return own is { IsReplay: true, IsAcknowledged: false, Detail: null }
-            ? own with { Detail = "the primary has refused an earlier attempt of this request" }
+            ? own with
+            {
+                Detail = "the primary has refused an earlier attempt of this request",
+            }
             : own;
     }
 

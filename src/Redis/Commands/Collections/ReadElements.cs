@@ -20,7 +20,7 @@ internal sealed record ReadElements(
     [property: Id(0)] string Key,
     [property: Id(1)] long Offset,
     [property: Id(2)] int Limit
-) : Command
+) : StoreCommand
 {
     public const int MaxLimit = 1000;
 
@@ -36,16 +36,18 @@ internal sealed record ReadElements(
 
     public override bool IsQuery => true;
 
-    public void Evaluate(KeySpace keys, RespWriter reply, int pageSplitBytes)
+    public override bool IsValid => IsValidKey(Key) && Limit is > 0 and <= MaxLimit;
+
+    public override byte[] Evaluate(KeySpace keys)
     {
         if (keys.Find(Key) is not { } header)
         {
-            return;
+            return [];
         }
 
         ValueKind kind = CollectionValues.KindOf(header.Format);
         CommandContext.Require(kind != ValueKind.String, Errors.WrongType);
-        Collection collection = Collection.Open(keys, Key, kind, pageSplitBytes);
+        Collection collection = Collection.Open(keys, Key, kind);
         long length = collection.Items.Count;
         long first = Math.Clamp(Offset < 0 ? length + Offset : Offset, 0, length);
 
@@ -67,7 +69,7 @@ internal sealed record ReadElements(
         json.WriteEndObject();
         json.Flush();
         keys.CountWork(buffer.WrittenCount);
-        reply.Raw(buffer.WrittenSpan);
+        return buffer.WrittenSpan.ToArray();
     }
 
     private static ReadOnlyMemory<byte>[] PartsOf(ValueKind kind, Item item) =>

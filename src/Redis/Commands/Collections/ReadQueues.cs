@@ -4,7 +4,6 @@ using System.Text.Json.Serialization;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
-using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 
 namespace Diststore.Redis.Commands.Collections;
@@ -15,7 +14,7 @@ namespace Diststore.Redis.Commands.Collections;
 /// </summary>
 /// <param name="Prefix">The prefix of the stored keys.</param>
 [GenerateSerializer, Immutable, Alias("redis.readqueues")]
-internal sealed record ReadQueues([property: Id(0)] string Prefix) : Command
+internal sealed record ReadQueues([property: Id(0)] string Prefix) : StoreCommand
 {
     private const int MaxQueuesOfType = 20;
     private const int MaxGroups = 10;
@@ -24,11 +23,11 @@ internal sealed record ReadQueues([property: Id(0)] string Prefix) : Command
     private const int Candidates = 100;
     private const int MaxGroupNameBytes = 256;
 
-    public override string[] AllKeys => [];
+    public override bool IsValid => Prefix?.Length <= KeyRules.MaxBytes;
 
     public override bool IsQuery => true;
 
-    public void Evaluate(KeySpace keys, RespWriter reply, int pageSplitBytes)
+    public override byte[] Evaluate(KeySpace keys)
     {
         List<QueueInfo> queues = [];
         foreach (byte type in LengthIndex.Types)
@@ -38,14 +37,14 @@ internal sealed record ReadQueues([property: Id(0)] string Prefix) : Command
                 .OfType<EntryHeader>()
                 .OrderByDescending(static header => header.Format.Length)
                 .Take(MaxQueuesOfType);
-            queues.AddRange(longest.Select(header => Describe(keys, header, pageSplitBytes)));
+            queues.AddRange(longest.Select(header => Describe(keys, header)));
         }
 
         var list = new QueueList([.. queues.OrderByDescending(static queue => queue.Length)]);
-        reply.Raw(JsonSerializer.SerializeToUtf8Bytes(list, QueueJson.Default.QueueList));
+        return JsonSerializer.SerializeToUtf8Bytes(list, QueueJson.Default.QueueList);
     }
 
-    private static QueueInfo Describe(KeySpace keys, EntryHeader header, int pageSplitBytes)
+    private static QueueInfo Describe(KeySpace keys, EntryHeader header)
     {
         ValueKind kind = CollectionValues.KindOf(header.Format);
         var queue = new QueueInfo(header.Key, CollectionValues.NameOf(kind), header.Format.Length, Groups: []);
@@ -54,7 +53,7 @@ internal sealed record ReadQueues([property: Id(0)] string Prefix) : Command
             return queue;
         }
 
-        var stream = new EntryStream(Collection.Open(keys, header.Key, kind, pageSplitBytes));
+        var stream = new EntryStream(Collection.Open(keys, header.Key, kind));
         IEnumerable<GroupInfo> groups = stream
             .Groups.All.Take(Candidates)
             .Select(record => Describe(new ConsumerGroup(stream, record)))

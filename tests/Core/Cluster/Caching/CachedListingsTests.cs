@@ -131,13 +131,18 @@ public sealed class CachedListingsTests
             "a poll of a key behind the page" => () => Poll("flags/z"),
             "a datagram" => () => _cache.OnChanged(new ChangedKey("flags/b", next)),
             "an own write" => () =>
-                _cache.OnWritten(write, new WriteResult(WriteOutcome.Created, next, "").AsResultOfRequest(), TimeSpan.Zero),
+                _cache.OnWritten(
+                    write,
+                    new WriteResult(WriteOutcome.Created, next, "").AsResultOfRequest(),
+                    TimeSpan.Zero
+                ),
             "a failed condition" => () =>
                 _cache.OnWritten(
                     write,
                     new WriteResult(WriteOutcome.ConditionFailed, default, "")
                     {
-                        Committed = new(Timeline, next.Sequence), }.AsResultOfRequest(),
+                        Committed = new(Timeline, next.Sequence),
+                    }.AsResultOfRequest(),
                     TimeSpan.Zero
                 ),
             "a reset" => () => _cache.Advance(_cache.CurrentState, reset, FreshnessTimestamp.Now(_time)),

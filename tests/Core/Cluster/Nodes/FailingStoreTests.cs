@@ -42,7 +42,7 @@ public sealed class FailingStoreTests : IAsyncLifetime
 
         // The node serves no reads at all, not even of readable entries.
         _store.FailsReads = false;
-        Assert.Null((await _node.FindManyLocallyAsync(["a"], long.MaxValue))[0]);
+        Assert.Null((await _node.ReadBatchAsync(["a"], long.MaxValue))[0]);
         Assert.NotEqual(
             FetchStatus.NotFound,
             (await _node.Calls.Peer.FetchAsync([new FetchRequest("b", TimeSpan.FromSeconds(1))]))[0]?.Status

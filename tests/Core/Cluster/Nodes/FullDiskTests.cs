@@ -1,6 +1,5 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;

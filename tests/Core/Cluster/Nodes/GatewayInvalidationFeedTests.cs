@@ -2,7 +2,6 @@ using Diststore.Cluster.Nodes;
 using Diststore.Cluster.Nodes.Polling;
 using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;

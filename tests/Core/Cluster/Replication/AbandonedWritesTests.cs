@@ -1,6 +1,5 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;

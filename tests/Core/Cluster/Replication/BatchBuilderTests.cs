@@ -276,7 +276,10 @@ public sealed class BatchBuilderTests
     public void A_repeated_request_is_done_once_and_gets_the_stored_outcome()
     {
         IdempotencyToken token = Token(1);
-        var request = CommandRequest.Of(new Transaction([Add("n", 5), new Write("absent", null)], [new KeyCondition("n", Condition.Absent)]), token);
+        var request = CommandRequest.Of(
+            new Transaction([Add("n", 5), new Write("absent", null)], [new KeyCondition("n", Condition.Absent)]),
+            token
+        );
         (WriteResult first, Batch? batch) = Evaluate(request);
         Assert.Equal(["n", token.Key], batch!.Entries.Select(static entry => entry.Key));
 
@@ -285,7 +288,7 @@ public sealed class BatchBuilderTests
         (WriteResult again, Batch? nothing) = Evaluate(request);
         Assert.Null(nothing);
         Assert.True(again.IsReplay);
-        
+
         Assert.Equal((first.Outcome, first.Version), (again.Outcome, again.Version));
         Assert.Equal(first.Results!, again.Results!);
 
@@ -443,10 +446,7 @@ public sealed class BatchBuilderTests
     public void A_batch_ends_before_the_request_whose_touched_values_exceed_its_bytes()
     {
         Hold("long", new string('x', 900_000));
-        WaitingWrite[] touches =
-        [
-            .. Enumerable.Range(0, 3).Select(_ => Waiting(Transaction.Of(Touch("long", null)))),
-        ];
+        WaitingWrite[] touches = [.. Enumerable.Range(0, 3).Select(_ => Waiting(Transaction.Of(Touch("long", null))))];
         Assert.Equal(1, BatchPlanner.CountFitting(touches, _newest, Now));
     }
 
@@ -481,7 +481,10 @@ public sealed class BatchBuilderTests
             .. Enumerable
                 .Range(0, 20)
                 .Select(i => new WaitingWrite(
-                    CommandRequest.Of(new Transaction([.. Enumerable.Range(0, 40).Select(k => new Write($"{i}-{k}", [1]))], []), Token(i)),
+                    CommandRequest.Of(
+                        new Transaction([.. Enumerable.Range(0, 40).Select(k => new Write($"{i}-{k}", [1]))], []),
+                        Token(i)
+                    ),
                     Instruments
                 )),
         ];
@@ -534,7 +537,14 @@ public sealed class BatchBuilderTests
     private static WaitingWrite Waiting(Transaction transaction) => new(CommandRequest.Of(transaction), Instruments);
 
     private static WriteResult ResultOf(WriteEvaluation evaluation) =>
-        new WriteResult(evaluation.Status, evaluation.Version, Node: "", evaluation.Detail, IsReplay: evaluation.IsReplay, Pipelines: evaluation.Pipelines).OfTransaction();
+        new WriteResult(
+            evaluation.Status,
+            evaluation.Version,
+            Node: "",
+            evaluation.Detail,
+            IsReplay: evaluation.IsReplay,
+            Pipelines: evaluation.Pipelines
+        ).OfTransaction();
 
     private static WriteResult Evaluate(WaitingWrite write, BatchBuilder builder, KeySpace keys)
     {
@@ -542,13 +552,15 @@ public sealed class BatchBuilderTests
         return ResultOf(write.Evaluation!);
     }
 
-    private (WriteResult Evaluation, Batch? Batch) Evaluate(Transaction transaction) => Evaluate(CommandRequest.Of(transaction));
+    private (WriteResult Evaluation, Batch? Batch) Evaluate(Transaction transaction) =>
+        Evaluate(CommandRequest.Of(transaction));
 
-    private WriteResult Refused(WriteOutcome status, Transaction transaction, string detail = "") => Refused(status, CommandRequest.Of(transaction), detail);
+    private WriteResult Refused(WriteOutcome status, Transaction transaction, string detail = "") =>
+        Refused(status, CommandRequest.Of(transaction), detail);
 
     private (BatchBuilder Builder, KeySpace Keys) NewBuilder()
     {
-        var keys = new KeySpace(_newest, Now, TimeProvider.System, new Random(0))
+        var keys = new KeySpace(_newest, Now, TimeProvider.System, seed: 0)
         {
             FirstPosition = new LogPosition(Epoch, Before.Sequence + 1),
             GrowthRefusal = _limits.GrowthRefusal,

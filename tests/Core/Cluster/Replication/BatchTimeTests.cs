@@ -1,6 +1,5 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
@@ -39,6 +38,11 @@ public sealed class BatchTimeTests : IAsyncLifetime, ICommandEngine, ICommandThr
 
     CommandResult ICommandEngine.Execute(Command command, KeySpace keys)
     {
+        if (keys.MaxWork < long.MaxValue && keys.IsForBatch)
+        {
+            return new CommandResult(CommandStatus.TooCostly, Reply: null); // for the node's scheduler
+        }
+
         _time.Advance(TimeSpan.FromMilliseconds(1));
         _evaluated++;
         if (_evaluated == _otherWriteArrivesAt)

@@ -1,7 +1,6 @@
 using System.Diagnostics.Metrics;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
@@ -203,7 +202,8 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
     private async Task<WriteResult> AddAsync(IdempotencyToken token)
     {
         Task<WriteResult> write = _node.WriteWithPositionAsync(
-            new Write("n", null, Kind: WriteKind.Add, Increment: 1), token
+            new Write("n", null, Kind: WriteKind.Add, Increment: 1),
+            token
         );
         return await write.WaitAsync(Deadline);
     }

@@ -84,11 +84,11 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
             await WriteAsync(node, key, 400_000);
         }
 
-        ReadResult?[] shown = await node.FindManyLocallyAsync(["none", .. keys], 1 << 20);
-        ReadResult?[] least = await node.FindManyLocallyAsync(keys, 1);
+        ReadResult?[] shown = await node.ReadBatchAsync([.. keys, "none"], 1 << 20);
+        ReadResult?[] least = await node.ReadBatchAsync(keys, 1);
 
         Assert.Equal(
-            [false, true, true, false, false, false, false],
+            [true, true, false, false, false, false, false],
             shown.Select(static result => result is not null)
         );
         Assert.Equal([true, false, false, false, false, false], least.Select(static result => result is not null));

@@ -1,6 +1,5 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -108,5 +107,6 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
         Assert.Equal(WriteOutcome.Created, (await WriteAsync()).Outcome);
     }
 
-    private Task<WriteResult> WriteAsync() => _node.WriteAsync(new Write("third", [1])).AsTask().WaitAsync(Deadline);
+    private Task<WriteResult> WriteAsync() =>
+        _node.WriteAsync(new Write("third", [1]).AsRequest()).AsTask().WaitAsync(Deadline);
 }

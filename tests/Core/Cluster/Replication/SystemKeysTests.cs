@@ -155,9 +155,6 @@ public sealed class SystemKeysTests : IAsyncLifetime
     private async Task PutAsync(string key)
     {
         var token = new IdempotencyToken(Memory(key), SHA256.HashData(Encoding.UTF8.GetBytes(key)));
-        Assert.Equal(
-            WriteOutcome.Created,
-            (await Running.WriteWithPositionAsync(new Write(key, [1]), token)).Outcome
-        );
+        Assert.Equal(WriteOutcome.Created, (await Running.WriteWithPositionAsync(new Write(key, [1]), token)).Outcome);
     }
 }

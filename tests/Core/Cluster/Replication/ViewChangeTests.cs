@@ -1,6 +1,5 @@
 using Diststore.Cluster.Nodes;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;

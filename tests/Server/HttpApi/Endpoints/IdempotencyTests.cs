@@ -233,9 +233,6 @@ public sealed class IdempotencyTests : IAsyncLifetime
     )
     {
         await _server.SendAsync(method, target, headers + "Idempotency-Key: once\r\n", body);
-        Assert.Equal(
-            fingerprint,
-            Convert.ToHexString(_server.Store.AskedToken!.Fingerprint.AsSpan()[..8])
-        );
+        Assert.Equal(fingerprint, Convert.ToHexString(_server.Store.AskedToken!.Fingerprint.AsSpan()[..8]));
     }
 }

@@ -1,6 +1,5 @@
 using System.Text;
 using Diststore.Cluster.Nodes;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
 using Diststore.RedisApi.Cluster;
@@ -77,9 +76,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
     {
         var never = new TaskCompletionSource<WriteResult>();
         _write = request => request.ListKeys() is ["long"] ? never.Task : Node.WriteAsync(request).AsTask();
-        Task<string> longPipeline = SendAsync(
-            $"SET long {new string('x', RequestCoalescer<FencedResult>.MaxBytes)}"
-        );
+        Task<string> longPipeline = SendAsync($"SET long {new string('x', RequestCoalescer<FencedResult>.MaxBytes)}");
         Task<string> shortPipeline = SendAsync("INCR n");
         _firstMayEnd.SetResult();
 

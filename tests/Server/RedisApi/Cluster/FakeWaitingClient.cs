@@ -13,12 +13,23 @@ internal sealed class FakeWaitingClient(RedisServices services) : IWaitingClient
 
     public bool HasGivenUp(bool isDelayed) => isDelayed && HasLeft;
 
-    public async Task<PipelineOutcome> WriteAsync(string[] commands, TimeSpan expectedCost = default, bool isLarge = false) =>
-        PipelineOutcome.Of(await services
-            .Writes.SendAsync(
-                [.. commands.Select(TestCommands.Parse)],
-                services.Writes.Calls.BeginWrite(this),
-                new SendOptions(expectedCost, isLarge)).WaitAsync(Eventually.Timeout));
+    public async Task<PipelineOutcome> WriteAsync(
+        string[] commands,
+        TimeSpan expectedCost = default,
+        bool isLarge = false
+    )
+    {
+        RequestWait wait = services.Writes.Calls.BeginWrite(this);
+        Task<FencedResult> sending = services.Writes.SendAsync(
+            [.. commands.Select(TestCommands.Parse)],
+            wait,
+            new SendOptions(expectedCost, isLarge)
+        );
+        return await services.Cluster.WithReceiversAsync(
+            PipelineOutcome.Of(await sending.WaitAsync(Eventually.Timeout)),
+            wait
+        );
+    }
 
     /// <summary>Returns the reply to a write, or its failure.</summary>
     public async Task<string> AskAsync(string command, bool isLarge = false)

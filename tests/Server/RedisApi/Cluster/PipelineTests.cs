@@ -1,5 +1,4 @@
 using Diststore.Cluster.Nodes;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
 using Diststore.RedisApi.Sessions;

@@ -121,7 +121,7 @@ public sealed class QueryTests : IAsyncLifetime
     {
         var engine = new CommandEngine();
         var time = new TestTime();
-        var keys = new KeySpace([], now: default, time, new Random(1))
+        var keys = new KeySpace([], now: default, time, seed: 1)
         {
             Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
         };

@@ -1,4 +1,3 @@
-using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 using Diststore.RedisApi.Sessions;

@@ -61,7 +61,7 @@ internal sealed class SpaceReclaimer(
         CommandRequest? step = await tasks.NextPageDeletionsAsync(eviction.NeedsRoom)
             ?? await historyShare.NextStepAsync()
             ?? await eviction.NextStepAsync();
-        _lastStep = step is null ? null : (new WaitingWrite(step) , primary.View);
+        _lastStep = step is null ? null : (new WaitingWrite(step), primary.View);
         return _lastStep?.Write;
     }
 

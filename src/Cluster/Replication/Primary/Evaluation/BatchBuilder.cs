@@ -27,6 +27,8 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     // both.
     private readonly Dictionary<string, int> _referenceChanges = [];
 
+    public KeySpace Keys => keys;
+
     /// <summary>The changes of the keys that have a history, in order, for the <see cref="HistoryRecorder"/>.</summary>
     public List<Replacement> Replacements { get; } = [];
 
@@ -153,7 +155,10 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
 
         // The keys of a large command were not read ahead, so their versions are unknown.
         return write.IsLarge && replay.Pipelines is { } pipelines
-            ? replay with { Pipelines = Array.ConvertAll(pipelines, static one => one with { HasManyKeys = true }) }
+            ? replay with
+            {
+                Pipelines = Array.ConvertAll(pipelines, static one => one with { HasManyKeys = true }),
+            }
             : replay;
     }
 

@@ -9,6 +9,7 @@ using Diststore.Core.Model.History;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Storage;
 
 namespace Diststore.Cluster.Replication.Primary.Evaluation;
 
@@ -17,7 +18,7 @@ internal sealed class BatchEvaluator(
     NodeContext context,
     PrimaryState primary,
     LogTail log,
-    ReplicaProgress otherMaster,
+    ReplicaProgress replicas,
     PubSubBroker broker,
     Handover handover,
     HistoryShare historyShare,
@@ -27,6 +28,9 @@ internal sealed class BatchEvaluator(
     // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
     // Short-lived records have a separate limit, NodeSettings.ShortIdempotencyMaxBytes.
     private const long MaxIdempotencyRecords = 1_000_000;
+
+    // A larger batch hardly notices the command thread, and would often have to begin again there.
+    private const int MaxTrialKeys = 128;
 
     private PrefixSet _coveredKeys; // those of the applied HistoryCoverage
     private PendingFlushes _flushes = PendingFlushes.None; // as of the last applied batch
@@ -87,12 +91,12 @@ internal sealed class BatchEvaluator(
                 return WriteRefusal.QuotaReached;
             }
 
-            return context.IsDiskLow || otherMaster.IsDiskLow ? WriteRefusal.DiskLow : WriteRefusal.None;
+            return context.IsDiskLow || replicas.IsDiskLow ? WriteRefusal.DiskLow : WriteRefusal.None;
         }
     }
 
     private long DiskRoomBytes =>
-        Math.Min(context.Store.RecentFreeBytes ?? long.MaxValue, otherMaster.FreeBytes ?? long.MaxValue)
+        Math.Min(context.Store.RecentFreeBytes ?? long.MaxValue, replicas.FreeBytes ?? long.MaxValue)
         / CommandLimits.DiskBytesPerWrittenByte;
 
     /// <summary>Loads the system keys that each batch needs. Call it when earlier primaries' batches are applied.</summary>
@@ -149,57 +153,88 @@ internal sealed class BatchEvaluator(
         long beganAt = context.Timestamp;
         MasterView view = primary.View;
         LogPosition logEnd = log.Last;
-        StoreUsage usage = Usage;
         List<WaitingWrite> fitting = writes[..fittingCount];
-        
-
-        // Another thread must not use the node's random number generator.
-        bool isLarge = writes[0].IsLarge;
-        bool needsCommandThread = fitting.Exists(write => BatchPlanner.NeedsCommandThread(write, states));
-        Random random = needsCommandThread ? new Random(context.Random.Next()) : context.Random;
-        var keys = new KeySpace(states, timeJumps.Read(), context.Time, random)
-        {
-            TimeDoubt = context.Clock.Doubt,
-            HistoryKeys = context.ClusterSettings.HistoryKeys,
-            Flushes = _flushes,
-            FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
-            Timeline = view.Timeline,
-            GrowthRefusal = usage.GrowthRefusal,
-            DiskRoomBytes = DiskRoomBytes,
-            IsBacklogFull = broker.IsFull(),
-            Subscriptions = needsCommandThread ? broker.ListSubscriptions() : [],
-            EventFlags = EventFlags,
-            Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
-            MayRunAsLarge = !isLarge && context.Settings.LargeLimits is not null,
-        };
-        var builder = new BatchBuilder(keys, logEnd, usage);
+        DateTimeOffset now = timeJumps.Read();
         bool hasTimeJumped = timeJumps.HasJumped;
-
-        if (needsCommandThread)
+        BatchBuilder? builder = fitting.TrueForAll(BatchPlanner.MayBeQuick)
+            ? TryEvaluateAtOnce(fitting, states, now)
+            : null;
+        bool usesCommandThread = builder is null;
+        if (builder is null)
         {
+            builder = NewBuilder(states, now, writes[0].IsLarge, broker.ListSubscriptions());
             await PipelineEvaluator.RunOnAsync(
                 context.Services.CommandThread,
                 context,
-                keys,
+                builder.Keys,
                 evaluator => builder.Evaluate(fitting, evaluator),
                 handover.RunAsync,
                 mayEvaluateLonger
             );
         }
-        else
-        {
-            builder.Evaluate(fitting, new PipelineEvaluator(keys, context, hasTimeLimit: false));
-        }
 
-        await RecordHistoryAsync(builder, keys, hasTimeJumped);
+        await RecordHistoryAsync(builder, builder.Keys, hasTimeJumped);
         return new EvaluatedBatch(
             view,
             logEnd,
             builder.ToBatch(),
-            keys,
+            builder.Keys,
             context.TimeSince(beganAt),
-            needsCommandThread
+            usesCommandThread
         );
+    }
+
+    // Two changes of threads cost more than most commands. Returns null if one needs the disk, or much work.
+    private BatchBuilder? TryEvaluateAtOnce(
+        List<WaitingWrite> writes,
+        Dictionary<string, KeyState> states,
+        DateTimeOffset now
+    )
+    {
+        // Light commands with their values cannot fail here, so nothing needs the states as they were.
+        bool isSure = !writes.Exists(write => BatchPlanner.NeedsMoreThan(states, write));
+        if (!isSure && states.Count > MaxTrialKeys)
+        {
+            return null;
+        }
+
+        BatchBuilder builder = NewBuilder(isSure ? states : new(states), now, isLarge: false, isSure ? [] : null);
+        builder.Keys.Store = new MemoryReader(context.Store);
+        var evaluator = new PipelineEvaluator(builder.Keys, context, hasTimeLimit: false) { IsTrial = !isSure };
+        builder.Evaluate(writes, evaluator);
+        if (evaluator.HasFailedTrial)
+        {
+            writes.ForEach(static write => write.Evaluation = null);
+            return null;
+        }
+
+        return builder;
+    }
+
+    private BatchBuilder NewBuilder(
+        Dictionary<string, KeyState> states,
+        DateTimeOffset now,
+        bool isLarge,
+        Subscriptions[]? subscriptions
+    )
+    {
+        StoreUsage usage = Usage;
+        var keys = new KeySpace(states, now, context.Time, context.Random.Next())
+        {
+            TimeDoubt = context.Clock.Doubt,
+            HistoryKeys = context.ClusterSettings.HistoryKeys,
+            Flushes = _flushes,
+            FirstPosition = new LogPosition(primary.View.Epoch, log.Last.Sequence + 1),
+            Timeline = primary.View.Timeline,
+            GrowthRefusal = usage.GrowthRefusal,
+            DiskRoomBytes = DiskRoomBytes,
+            IsBacklogFull = broker.IsFull(),
+            Subscriptions = subscriptions,
+            EventFlags = EventFlags,
+            Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
+            MayRunAsLarge = !isLarge && context.Settings.LargeLimits is not null,
+        };
+        return new BatchBuilder(keys, log.Last, usage);
     }
 
     private Task RecordHistoryAsync(BatchBuilder builder, KeySpace keys, bool hasTimeJumped)

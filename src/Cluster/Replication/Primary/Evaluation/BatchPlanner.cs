@@ -2,7 +2,6 @@ using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Cluster.Replication.Primary.Evaluation;
 
@@ -73,11 +72,17 @@ internal static class BatchPlanner
     }
 
     /// <summary>
-    /// Returns whether commands can take long, or need values that <see cref="ReadAsync"/> has not loaded.
+    /// Returns false if a request is known to take long, or cannot be stopped after a given amount of work.
     /// </summary>
-    public static bool NeedsCommandThread(WaitingWrite write, Dictionary<string, KeyState> states) =>
-        write.IsLarge
-        || write.Request.Commands.Any(static command => command.Cost != CostClass.Light)
+    public static bool MayBeQuick(WaitingWrite write) =>
+        write is { IsLarge: false, IsSlow: false }
+        && write.Request.Commands.All(static command =>
+            command.Cost == CostClass.Light || command is { Cost: CostClass.Heavy } and not (StoreCommand or ResumeTask)
+        );
+
+    /// <summary>Returns whether commands can take long, or need more than <see cref="ReadAsync"/> has loaded.</summary>
+    public static bool NeedsMoreThan(Dictionary<string, KeyState> states, WaitingWrite write) =>
+        write.Request.Commands.Any(static command => command.Cost != CostClass.Light)
         || ValuesReadBy(write, states).Any(live => states[live.Key].Value is null);
 
     /// <summary>Returns how many requests, from the first one on, fit into one batch.</summary>

@@ -24,6 +24,7 @@ internal sealed class PipelineEvaluator(
 )
 {
     private const int MaxUntimedWork = 32 * KeySpace.CheapWork; // takes about MaxTime
+    private const int MaxTrialWork = 8 * KeySpace.CheapWork;
 
     // The idempotency record of a write keeps all replies. So the queries behind it may reply only this much.
     private const int MaxQueryReplyBytes = 4 << 10;
@@ -39,10 +40,18 @@ internal sealed class PipelineEvaluator(
     private long _replyBytes;
     private KeyReporter? _reporter; // null until a request needs reports
 
+    /// <summary>True if the commands get only little work. If one needs more, the caller discards the whole batch.</summary>
+    public bool IsTrial { get; init; }
+
+    /// <summary>True if a command of a trial has needed more work, or the disk.</summary>
+    public bool HasFailedTrial { get; private set; }
+
     /// <summary>True if no further command may begin.</summary>
-    public bool IsFull => keys.UsedBytes + _replyBytes >= Command.MaxBytes || IsTimeUp;
+    public bool IsFull => HasFailedTrial || keys.UsedBytes + _replyBytes >= Command.MaxBytes || IsTimeUp;
 
     private bool IsTimeUp => hasTimeLimit ? context.TimeSince(_beganAt) >= TimeLimit : keys.Work >= MaxUntimedWork;
+
+    private long MaxWork => IsTrial ? MaxTrialWork : long.MaxValue;
 
     private TimeSpan TimeLimit => mayEvaluateLonger?.Invoke() == true ? MaxExtendedTime : MaxTime;
 
@@ -158,7 +167,7 @@ internal sealed class PipelineEvaluator(
             bool isQueryInBatch = keys.QueryTimeLimit is null && command.IsQuery;
             if (keys.QueryTimeLimit is null)
             {
-                keys.MaxWork = isQueryInBatch ? keys.Work + KeySpace.CheapWork : long.MaxValue;
+                keys.MaxWork = isQueryInBatch ? keys.Work + KeySpace.CheapWork : MaxWork;
             }
 
             CommandResult result = Execute(command, request.MaxBytes, batch);
@@ -166,6 +175,7 @@ internal sealed class PipelineEvaluator(
             queryReplyBytes += isQueryInBatch ? result.Reply?.Length ?? 0 : 0;
             if (result.Status == CommandStatus.TooCostly || queryReplyBytes > MaxQueryReplyBytes)
             {
+                HasFailedTrial |= IsTrial && result.Status == CommandStatus.TooCostly;
                 waitReason = keys.WaitReason;
                 break;
             }
@@ -203,7 +213,7 @@ internal sealed class PipelineEvaluator(
         keys.QueriedKeys = hasOtherKeys && _reporter is not null ? [] : null;
         CommandResult result = command switch
         {
-            Transaction transaction => new TransactionEvaluator(batch!, keys, transaction).Evaluate(),
+            Transaction transaction => Evaluate(transaction, batch!),
             ResumeTask resume => Resume(resume),
             _ => Engine.Execute(command, keys),
         };
@@ -214,6 +224,18 @@ internal sealed class PipelineEvaluator(
             OtherKeys = hasOtherKeys ? OtherKeysOf(command) : null,
             IsOverLimit = result.IsOverLimit && context.Settings.LargeLimits is not null,
         };
+    }
+
+    private CommandResult Evaluate(Transaction transaction, BatchBuilder batch)
+    {
+        try
+        {
+            return new TransactionEvaluator(batch, keys, transaction).Evaluate();
+        }
+        catch (TooCostlyException) when (IsTrial)
+        {
+            return new CommandResult(CommandStatus.TooCostly, Reply: null);
+        }
     }
 
     private string[] OtherKeysOf(Command command) =>

@@ -1,6 +1,5 @@
 using System.Text;
 using Diststore.Cluster.Replication.Primary.History;
-using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
@@ -38,7 +37,8 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
 
     private static bool SetsExpiry(Write operation) => operation is { ExpiresAt: not null } or { TimeToLive: not null };
 
-    private static WriteResult Refusal(WriteOutcome outcome, string? detail) => new(outcome, Version: default, Node: "", detail);
+    private static WriteResult Refusal(WriteOutcome outcome, string? detail) =>
+        new(outcome, Version: default, Node: "", detail);
 
     private WriteResult? FindRefusal()
     {
@@ -54,7 +54,10 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
             if (FindWhyImpossible(operation) is { } problem)
             {
                 return request.IsSingleKey
-                    ? Refusal(operation.Kind == WriteKind.Touch ? WriteOutcome.NotFound : WriteOutcome.Conflict, problem)
+                    ? Refusal(
+                        operation.Kind == WriteKind.Touch ? WriteOutcome.NotFound : WriteOutcome.Conflict,
+                        problem
+                    )
                     : Refusal(WriteOutcome.Conflict, $"operation {i} ('{operation.Key}'): {problem}");
             }
 

@@ -12,7 +12,7 @@ namespace Diststore.Cluster.Replication.Primary.History;
 /// Keeps the histories within their share of the quota and of the disks. Both shares shrink to nothing before a write
 /// is refused or a key is evicted. Node scheduler only.
 /// </summary>
-internal sealed class HistoryShare(NodeContext context, ReplicaProgress otherMaster)
+internal sealed class HistoryShare(NodeContext context, ReplicaProgress replicas)
 {
     private const int QuotaDivisor = 8;
 
@@ -44,9 +44,9 @@ internal sealed class HistoryShare(NodeContext context, ReplicaProgress otherMas
         {
             long free = Math.Min(
                 context.Store.RecentFreeBytes ?? long.MaxValue,
-                otherMaster.ReplicaFreeBytes ?? long.MaxValue
+                replicas.ReplicaFreeBytes ?? long.MaxValue
             );
-            bool isLow = context.IsDiskLow || otherMaster.IsReplicaDiskLow;
+            bool isLow = context.IsDiskLow || replicas.IsReplicaDiskLow;
             long spare = isLow ? 0 : free - context.Store.RecentNeeds.ReserveBytes;
             return spare / CommandLimits.DiskBytesPerWrittenByte;
         }
@@ -55,7 +55,7 @@ internal sealed class HistoryShare(NodeContext context, ReplicaProgress otherMas
     /// <summary>Returns the bytes that the history may add to a batch of that size.</summary>
     public long RoomIn(long batchBytes)
     {
-        long ofLogs = (otherMaster.FreeBytes ?? long.MaxValue) / CommandLimits.DiskBytesPerWrittenByte;
+        long ofLogs = (replicas.FreeBytes ?? long.MaxValue) / CommandLimits.DiskBytesPerWrittenByte;
         return Math.Min(Math.Min(MaxBatchBytes, OfQuota), Math.Min(OfDisks, ofLogs) - batchBytes);
     }
 

@@ -59,8 +59,14 @@ internal sealed class PrimaryQueries(
     /// </summary>
     public static PipelineResult[]? TryAnswerOnAnyThread(NodeContext context, MasterView view, CommandRequest request)
     {
-        var random = new Random((int)context.Timestamp);
-        Evaluation? evaluation = EvaluateInMemory(context, view, request, now: null, random, subscriptions: null);
+        Evaluation? evaluation = EvaluateInMemory(
+            context,
+            view,
+            request,
+            now: null,
+            seed: (int)context.Timestamp,
+            subscriptions: null
+        );
         return evaluation?.Keys.ExpiredKeys is [] ? evaluation.Results : null;
     }
 
@@ -84,8 +90,14 @@ internal sealed class PrimaryQueries(
 
             Evaluation? evaluation = request.IsLarge
                 ? await _largeLevel!.Queue.RunAsync(() => EvaluateAsync(_largeLevel, request, now), static () => null)
-                : EvaluateInMemory(context, primary.View, request, now, context.Random, broker.ListSubscriptions())
-                    ?? await EvaluateInTimeAsync(request, now);
+                : EvaluateInMemory(
+                    context,
+                    primary.View,
+                    request,
+                    now,
+                    context.Random.Next(),
+                    broker.ListSubscriptions()
+                ) ?? await EvaluateInTimeAsync(request, now);
 
             // After the end of the role, a sync may have overwritten the store during the evaluation.
             if (primary.HasEnded)
@@ -117,7 +129,7 @@ internal sealed class PrimaryQueries(
         MasterView view,
         CommandRequest request,
         DateTimeOffset? now,
-        Random random,
+        int seed,
         Subscriptions[]? subscriptions
     )
     {
@@ -126,7 +138,7 @@ internal sealed class PrimaryQueries(
             return null;
         }
 
-        var keys = new KeySpace([], now ?? context.UtcNow, context.Time, random)
+        var keys = new KeySpace([], now ?? context.UtcNow, context.Time, seed)
         {
             Store = new MemoryReader(context.Store),
             Timeline = view.Timeline,
@@ -187,8 +199,7 @@ internal sealed class PrimaryQueries(
 
     private async Task<Evaluation?> EvaluateAsync(Level level, CommandRequest request, DateTimeOffset? now)
     {
-        // Another thread must not use the node's random number generator.
-        var keys = new KeySpace([], now ?? context.UtcNow, context.Time, new Random(context.Random.Next()))
+        var keys = new KeySpace([], now ?? context.UtcNow, context.Time, context.Random.Next())
         {
             Timeline = primary.View.Timeline,
             Subscriptions = broker.ListSubscriptions(),

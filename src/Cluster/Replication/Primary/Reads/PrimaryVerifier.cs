@@ -11,7 +11,7 @@ namespace Diststore.Cluster.Replication.Primary.Reads;
 internal sealed class PrimaryVerifier(
     NodeContext context,
     PrimaryState primary,
-    ReplicaProgress otherMaster,
+    ReplicaProgress replicas,
     RegistryRequests registry,
     ViewTracker views,
     ReadLease readLease,
@@ -95,17 +95,15 @@ internal sealed class PrimaryVerifier(
 
         // A lost witness can stay in the view for long. The registry stores a recovery before it begins, so it can confirm
         // the view instead. It grants no lease.
-        bool asksRegistry = primary.WitnessTrouble != PrimaryProblems.None && otherMaster.IsMissing;
-        bool isConfirmed = asksRegistry
-            ? await registry.IsViewStillStoredAsync()
-            : await otherMaster.ConfirmAsync(view);
+        bool asksRegistry = primary.WitnessTrouble != PrimaryProblems.None && replicas.IsMissing;
+        bool isConfirmed = asksRegistry ? await registry.IsViewStillStoredAsync() : await replicas.ConfirmAsync(view);
         if (!isConfirmed || primary.HasEnded || primary.View != view)
         {
             return false;
         }
 
         // No other node can replace a primary that is alone, so its data stays current until another master joins.
-        FreshnessTimestamp primaryAsOf = otherMaster.IsAlone ? FreshnessTimestamp.Always : askedAt;
+        FreshnessTimestamp primaryAsOf = replicas.IsAlone ? FreshnessTimestamp.Always : askedAt;
         if (!asksRegistry)
         {
             readLease.Extend(view, primaryAsOf);

@@ -32,8 +32,6 @@ internal sealed class WaitingWrite(CommandRequest request, NodeInstruments? inst
 
     public Task<WriteReply> Reply => _reply.Task;
 
-    
-
     /// <summary>The trace that the write belongs to; <see langword="null"/> if the write is not traced.</summary>
     public WriteTrace? Trace { get; init; }
 
@@ -157,12 +155,10 @@ internal sealed class WaitingWrite(CommandRequest request, NodeInstruments? inst
 /// <param name="Detail">A text for the caller.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
 /// <param name="Pipelines">The results, if it is acknowledged.</param>
-
 internal sealed record WriteEvaluation(
     WriteOutcome Status,
     LogPosition Version = default,
     bool Wrote = false,
-    
     string? Detail = null,
     bool IsReplay = false,
     PipelineResult[]? Pipelines = null
@@ -177,5 +173,4 @@ internal sealed record WriteEvaluation(
         Array.Exists(Pipelines ?? [], static pipeline =>
             pipeline.Results.Any(static result => result.Status == CommandStatus.Aborted)
         );
-
-    }
+}

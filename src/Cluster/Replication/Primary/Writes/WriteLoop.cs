@@ -27,7 +27,7 @@ internal sealed class WriteLoop(
     WriteScheduler writeScheduler,
     SpaceReclaimer spaceReclaimer,
     BatchEvaluator evaluator,
-    ReplicaProgress otherMaster,
+    ReplicaProgress replicas,
     PrimaryVerifier verifier,
     PubSubBroker broker,
     ReadLease readLease,
@@ -77,7 +77,7 @@ internal sealed class WriteLoop(
     /// </summary>
     public void Wake()
     {
-        if (_inFlight?.Trace is { } trace && IsPersistedByOther(log.Last))
+        if (_inFlight?.Trace is { } trace && IsPersistedByReplicas(log.Last))
         {
             trace.OnPersistedByOther();
         }
@@ -111,7 +111,7 @@ internal sealed class WriteLoop(
 
         // After a large write, wait until the other master has applied it too. Meanwhile new writes are refused, and
         // can safely be repeated. In a batch, they would wait for that master, and time out with an unknown outcome.
-        while (writes[0].IsLarge && _inFlight is not null && otherMaster.IsApplying)
+        while (writes[0].IsLarge && _inFlight is not null && replicas.IsApplying)
         {
             await _changed.WaitAsync();
         }
@@ -177,7 +177,7 @@ internal sealed class WriteLoop(
         context.LargeBatchGracePeriod.Begin(batch);
         context.Instruments.BatchOrdered();
         Task<AppendResult> appending = context.Store.AppendAsync(primary.View.Epoch, batch).AsTask();
-        otherMaster.Wake(); // both masters persist the batch at the same time
+        replicas.Wake(); // both masters persist the batch at the same time
         return appending;
     }
 
@@ -197,7 +197,7 @@ internal sealed class WriteLoop(
         }
 
         _inFlight?.Trace?.OnPersisted();
-        if (!IsPersistedByOther(log.Last))
+        if (!IsPersistedByReplicas(log.Last))
         {
             writeScheduler.ReadAhead();
         }
@@ -206,7 +206,7 @@ internal sealed class WriteLoop(
     // Waits until the synchronous replica and the witness have persisted the batch too, and then applies the batch.
     private async Task CommitAsync(Batch batch)
     {
-        while (!primary.HasEnded && !IsPersistedByOther(batch.Last))
+        while (!primary.HasEnded && !IsPersistedByReplicas(batch.Last))
         {
             await _changed.WaitAsync();
         }
@@ -225,7 +225,7 @@ internal sealed class WriteLoop(
 
         if (!primary.HasEnded)
         {
-            _inFlight?.Trace?.End((otherMaster.SynchronousReplica ?? primary.View.Partner)?.Name);
+            _inFlight?.Trace?.End((replicas.SynchronousReplica ?? primary.View.Partner)?.Name);
             // Only a learner needs committed batches. Keeping them would make the garbage collector move each entry.
             log.Trim(batch.Last.Sequence, primary.View.OtherInSync ? 0 : LogTail.MaxBytes);
             onApplied(batch);
@@ -233,7 +233,7 @@ internal sealed class WriteLoop(
     }
 
     // Also true if the primary is alone, because the acknowledged sequence is long.MaxValue then.
-    private bool IsPersistedByOther(LogPosition position) => otherMaster.AcknowledgedSequence >= position.Sequence;
+    private bool IsPersistedByReplicas(LogPosition position) => replicas.AcknowledgedSequence >= position.Sequence;
 
     private async Task VerifyAndAnswerAsync(List<WaitingWrite> writes)
     {

@@ -1,6 +1,5 @@
 using Diststore.Cluster.Nodes;
 using Diststore.Cluster.Nodes.WhoHas;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common;
 

@@ -2,7 +2,6 @@ using System.Text;
 using CsCheck;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.WhoHas;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
