@@ -59,7 +59,6 @@ public sealed class KeySpace
     private long _workAtClockReading;
     private long _readBytes; // by the current command
     private long _writtenBytes; // by the current command
-
     private int _eventBytes; // of Events
     private int _changedBeforeCommand; // entries
 
