@@ -599,15 +599,7 @@ public sealed partial class RocksStore : IStore
     private StoreWriter RecoverWriter(OpenedStore opened, EntryCache cache)
     {
         (WatermarkFile watermark, TimeProvider time) = (_directory.Watermark, _options.TimeProvider);
-        var folding = new TableFolding(
-            _rocksDb,
-            cache,
-            _compactionPolicy,
-            watermark,
-            _instruments,
-            _options,
-            opened
-        );
+        var folding = new TableFolding(_rocksDb, cache, _compactionPolicy, watermark, _instruments, _options, opened);
         var log = new RedoLog(_options.Path, opened.Redone.Records);
         var disk = new WriteBehind(
             _recent,

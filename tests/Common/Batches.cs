@@ -27,7 +27,11 @@ public static class Batches
     }
 
     /// <summary>Returns what remains of a batch's entries on the wire and in a log.</summary>
-    public static Batch WithPatchesOnly(this Batch batch) => batch with { Entries = [.. batch.Entries.Select(AsReceived)] };
+    public static Batch WithPatchesOnly(this Batch batch) =>
+        batch with
+        {
+            Entries = [.. batch.Entries.Select(AsReceived)],
+        };
 
     /// <summary>Returns what remains of an entry on the wire and in a log.</summary>
     public static LoggedEntry AsReceived(this LoggedEntry entry) =>

@@ -2,23 +2,40 @@ using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Core.Model.Commands;
 
+#pragma warning disable IDE0130 // each test that has a Write gets these extensions
 namespace Diststore.Core.Model.Writes;
+
+#pragma warning restore IDE0130
 
 /// <summary>Sends and evaluates transactions without the senders of a process.</summary>
 internal static class TestWrites
 {
+    private const int MaxAttempts = 40;
+
     public static ValueTask<WriteResult> WriteAsync(
         this IDiststore store,
         Write write,
         CancellationToken cancellationToken = default
     ) => store.WriteAsync(Transaction.Of(write), token: null, cancellationToken);
 
+    /// <summary>Repeats the write for a while if it finds no primary, because a test's node has often just started.</summary>
     public static async ValueTask<WriteResult> WriteAsync(
         this IDiststore store,
         Transaction transaction,
         IdempotencyToken? token = null,
         CancellationToken cancellationToken = default
-    ) => (await store.WriteAsync(CommandRequest.Of(transaction, token), cancellationToken)).OfTransaction();
+    )
+    {
+        var request = CommandRequest.Of(transaction, token);
+        WriteResult result = await store.WriteAsync(request, cancellationToken);
+        for (int attempt = 1; attempt < MaxAttempts && result.FoundNoPrimary; attempt++)
+        {
+            await Task.Delay(NodeContext.RetryPause, TimeProvider.System, CancellationToken.None);
+            result = await store.WriteAsync(request, cancellationToken);
+        }
+
+        return result.OfTransaction();
+    }
 
     public static CommandRequest AsRequest(this Write write, IdempotencyToken? token = null) =>
         CommandRequest.Of(Transaction.Of(write), token);

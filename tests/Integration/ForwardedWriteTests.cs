@@ -57,8 +57,10 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
     public async Task The_lifetime_of_an_idempotency_key_reaches_the_primary_from_a_gateway_and_from_another_node()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
+        await nodes.Nodes[0].WriteAsync(new Write("first", [1])); // makes it the primary
         foreach (Node node in nodes.Nodes)
         {
+            await node.WriteAsync(new Write("next", [1])); // waits until this node knows the primary
             var token = new IdempotencyToken(
                 SystemKeys.IdempotencyRecord(SHA256.HashData(Encoding.UTF8.GetBytes(node.Name))),
                 new byte[32],

@@ -14,7 +14,12 @@ internal sealed class StorageCounts : IDisposable
     {
         _listener.InstrumentPublished = static (instrument, listener) =>
         {
-            if (instrument.Name is "diststore.storage.batches" or "diststore.storage.fsyncs" or "diststore.storage.written")
+            if (
+                instrument.Name
+                is "diststore.storage.batches"
+                    or "diststore.storage.fsyncs"
+                    or "diststore.storage.written"
+            )
             {
                 listener.EnableMeasurementEvents(instrument);
             }

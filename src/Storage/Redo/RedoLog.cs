@@ -87,7 +87,9 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
     /// <summary>Writes a record without waiting for the disk. Returns its size without the padding.</summary>
     public int Append(AppliedMark applied, Batch? batch)
     {
-        new RedoRecord(Records, _syncedRecords, applied, batch).AppendTo(_record.Clear().Long(_generation).Int(0).Long(0));
+        new RedoRecord(Records, _syncedRecords, applied, batch).AppendTo(
+            _record.Clear().Long(_generation).Int(0).Long(0)
+        );
         ReadOnlySpan<byte> body = _record.Written[HeaderBytes..];
         BinaryPrimitives.WriteInt32BigEndian(_record.Rewrite(LengthOffset), body.Length);
         BinaryPrimitives.WriteUInt64BigEndian(_record.Rewrite(HashOffset), XxHash3.HashToUInt64(body, _generation));

@@ -22,7 +22,9 @@ public sealed class RedoLogTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={_redisPort}"] });
+        _cluster = await ProcessCluster.StartAsync(
+            new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={_redisPort}"] }
+        );
         await _cluster[1].Http.PutUntilDoneAsync("first", "1", _cluster.Tails);
     }
 

@@ -13,6 +13,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace Diststore.Server.Tests.RedisApi;
 
 /// <summary>Tokens, the audit log, TLS and browsers.</summary>
+[Collection(nameof(TlsClients))] // the metrics of certificates are those of the whole process
 public sealed class AccessTests
 {
     private const int Served = 1030; // event ids of the log

@@ -43,7 +43,14 @@ internal sealed partial class TracedDisk(string folder, string firstCopy)
         }
 
         string name = Path.GetFileName(path);
-        if (_files.TryAdd(name, [[]]))
+        if (
+            _files.TryAdd(
+                name,
+                [
+                    [],
+                ]
+            )
+        )
         {
             _unsyncedNames.Add(name);
         }

@@ -68,7 +68,8 @@ public sealed class GroupCommitterTests : IDisposable
 
         await Task.WhenAll(first);
 
-        Task AppendAsync() => store.AppendAsync(1, StoreWrites.Next(new(count == 0 ? 0 : 1, count++), ("a", "1"))).AsTask();
+        Task AppendAsync() =>
+            store.AppendAsync(1, StoreWrites.Next(new(count == 0 ? 0 : 1, count++), ("a", "1"))).AsTask();
     }
 
     [Fact]

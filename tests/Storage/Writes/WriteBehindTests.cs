@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -178,7 +179,7 @@ public sealed class WriteBehindTests : IDisposable
         Task probe = observed.AdoptAsync(view, asPrimary: false).AsTask();
 
         // Nothing shows that the probe waits, so it gets the time in which it would succeed.
-        await Task.WhenAny(probe, Task.Delay(TimeSpan.FromMilliseconds(200), TimeProvider.System));
+        await probe.WaitAsync(TimeSpan.FromMilliseconds(200), TimeProvider.System).IgnoreFailure();
         _time.AdvanceSeconds(1);
 
         (bool Writes, bool Reads) hanging = (disk.Writes.IsHanging, disk.HasHangingReads);

@@ -4,8 +4,8 @@ namespace Diststore.Core.Model.Commands;
 
 /// <summary>
 /// A step of the state machine, which the primary evaluates against the newest state of its keys. It is a
-/// <see cref="Writes.Transaction"/> of the HTTP API, a Redis command, or a <see cref="StoreCommand"/>. A command writes
-/// ordinary entries, so replication, caches and backups know nothing of commands.
+/// <see cref="Writes.Transaction"/>, a <see cref="StoreCommand"/>, or one that only the <see cref="ICommandEngine"/>
+/// knows. A command writes ordinary entries, so replication, caches and backups know nothing of commands.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.command")]
 public abstract record Command

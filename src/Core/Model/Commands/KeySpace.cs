@@ -4,7 +4,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Storage;
 
 namespace Diststore.Core.Model.Commands;
 
@@ -632,7 +631,7 @@ public sealed class KeySpace
 
     private KeyState Load(string key, bool needsValue)
     {
-        KeyState state = Store is MemoryReader memory ? memory.Read(key, needsValue) : ReadFromDisk(key, needsValue);
+        KeyState state = Clock.WaitForDisk(() => Store!.Read(key, needsValue), isCounted: QueryTimeLimit is not null);
         Stored[key] = state;
         _sortedKeys?.Add(key);
         int bytes = Entry.SizeOfKey(key) + (state.Value?.Length ?? 0);
@@ -640,9 +639,6 @@ public sealed class KeySpace
         AddReadBytes(bytes);
         return state;
     }
-
-    private KeyState ReadFromDisk(string key, bool needsValue) =>
-        Clock.WaitForDisk(() => Store!.Read(key, needsValue), isCounted: QueryTimeLimit is not null);
 
     private void Set(KeyState state)
     {

@@ -60,7 +60,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     /// <summary>
     /// Evaluates each request until the batch is full, and sets its
     /// <see cref="WaitingWrite.Evaluation"/>. Only a transaction gets its versions at once. So a key gets one entry,
-    /// however many Redis clients change it.
+    /// however many other commands change it.
     /// </summary>
     public void Evaluate(List<WaitingWrite> writes, PipelineEvaluator evaluator)
     {
