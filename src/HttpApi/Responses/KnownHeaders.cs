@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis.Types;
 using Diststore.Server.Formats;
 using Microsoft.Extensions.Primitives;
@@ -62,7 +63,6 @@ internal static partial class KnownHeaders
 
     private const string OctetStream = "application/octet-stream";
     private const string CollectionPrefix = "application/vnd.diststore.";
-    private const int MaxContentTypeLength = 255;
 
     /// <summary>
     /// Returns the media type of a stored value; <c>application/octet-stream</c> if it has none (RFC 9110, section
@@ -83,9 +83,9 @@ internal static partial class KnownHeaders
     /// <summary>Returns the reason why a media type cannot be stored, or null.</summary>
     public static string? ProblemWithContentType(string type)
     {
-        if (type.Length > MaxContentTypeLength)
+        if (type.Length > Transaction.MaxContentTypeLength)
         {
-            return $"the Content-Type is longer than {MaxContentTypeLength} characters";
+            return $"the Content-Type is longer than {Transaction.MaxContentTypeLength} characters";
         }
 
         if (!HeaderText.IsVisibleAscii(type))

@@ -26,7 +26,8 @@ public sealed record Transaction(
     /// <summary>The maximum number of conditions. An idempotency record stores an index in one byte.</summary>
     public const int MaxConditions = 256;
 
-    private const int MaxContentTypeLength = 255;
+    /// <summary>The maximum length of the media type of an operation.</summary>
+    public const int MaxContentTypeLength = 255;
 
     /// <inheritdoc/>
     public override string[] AllKeys =>

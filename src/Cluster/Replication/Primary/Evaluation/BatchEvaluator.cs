@@ -173,7 +173,7 @@ internal sealed class BatchEvaluator(
             );
         }
 
-        await RecordHistoryAsync(builder, builder.Keys, hasTimeJumped);
+        await RecordHistoryAsync(builder, hasTimeJumped);
         return new EvaluatedBatch(
             view,
             logEnd,
@@ -237,8 +237,9 @@ internal sealed class BatchEvaluator(
         return new BatchBuilder(keys, log.Last, usage);
     }
 
-    private Task RecordHistoryAsync(BatchBuilder builder, KeySpace keys, bool hasTimeJumped)
+    private Task RecordHistoryAsync(BatchBuilder builder, bool hasTimeJumped)
     {
+        KeySpace keys = builder.Keys;
         bool hasOtherPrefixes = keys.HistoryKeys != _coveredKeys && !builder.IsEmpty;
         if (builder.Replacements.Count == 0 && !hasOtherPrefixes && !hasTimeJumped)
         {
