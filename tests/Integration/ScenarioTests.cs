@@ -104,12 +104,15 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
     public async Task Skewed_reads_spread_the_hot_keys_to_the_cache_node()
     {
         const int Keys = 40;
+        await PostAsync("first", "value");
+        MasterView view = await _nodes.TwoMastersAsync();
         for (int rank = 0; rank < Keys; rank++)
         {
-            await PostAsync($"key-{rank}", "value");
+            // A post through the gateway could pass the third node, which would then cache what it has written.
+            await TestNodes.PutAsync(_nodes.Named(view.Primary.Name), $"key-{rank}", "value");
         }
 
-        string third = NameOfThirdNode(await _nodes.TwoMastersAsync());
+        string third = NameOfThirdNode(view);
         var random = new Random(1);
 
         // The first three keys get half of the reads, and the last one gets none.
