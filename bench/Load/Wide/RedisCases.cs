@@ -66,10 +66,10 @@ internal sealed class RedisCases(Inputs inputs)
         yield return Pipelined(Kind.Reads, keys, ["GET", keys.Any]);
         yield return Of(
             Kind.Listings,
-            "SCAN of 100",
+            "SCAN of 1,000", // Diststore returns this many, whatever COUNT says
             keys.Data,
             [
-                ["SCAN", "0", "COUNT", "100"],
+                ["SCAN", "0", "COUNT", "1000"],
             ]
         );
         yield return Of(Kind.Writes, $"SET, one connection, {keys}", keys.Data, [keys.Set], connections: 1) with

@@ -178,7 +178,7 @@ public sealed class LowDiskTests(ITestOutputHelper output)
         SimNode small = _cluster.Masters[smallMaster];
         small.Drive.RoomBytes = _dataBytes + (30 * Reserve);
         WriteTwice();
-        Assert.EndsWith("a master's free disk space", SetLarge(), StringComparison.Ordinal);
+        Assert.EndsWith("the free disk space of a master or the witness", SetLarge(), StringComparison.Ordinal);
 
         small.Drive.RoomBytes = _dataBytes + (50 * Reserve);
         Assert.Equal("+OK", SetLarge());

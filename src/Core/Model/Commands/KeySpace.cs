@@ -716,7 +716,9 @@ public sealed class KeySpace
 
         if (Limits.IsLarge && !FitsOnDisk)
         {
-            throw new WorkLimitException("it writes more than a quarter of a master's free disk space");
+            throw new WorkLimitException(
+                "it writes more than a quarter of the free disk space of a master or the witness"
+            );
         }
     }
 
