@@ -97,7 +97,7 @@ internal static class StoreOpening
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Truncated,
-                $"the redo log in the data directory {path} was cut off or is damaged: "
+                $"the redo log (diststore.redo.*) in the data directory {path} is missing, cut off or damaged: "
                     + $"only {readable - start.Records} of its {synced - start.Records} records can be read"
             );
         }

@@ -27,8 +27,8 @@ public readonly record struct SendOptions(
 );
 
 /// <summary>
-/// Sends the writes of all clients of a process. Concurrent ones share a request and its idempotency record. Only this
-/// class repeats them: a gateway and a node each make one attempt. Thread-safe.
+/// Sends the writes of all clients of a process. Concurrent ones share a request and its idempotency record. They are
+/// repeated here, and a gateway's router and a node each make one attempt. Thread-safe.
 /// </summary>
 public sealed class WriteSender
 {
