@@ -21,7 +21,7 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// Implements <see cref="IStore"/> with a log and a table in front of RocksDB, see <see cref="WriteBehind"/>. One thread
-/// writes and fsyncs, see <see cref="GroupCommitter"/>. Reads run on the caller's thread if the data is in memory, otherwise on <see cref="ReadThreads"/>. After a failed write or
+/// writes and fsyncs, see <see cref="GroupCommitter"/>. Reads run on the caller's thread if the data is in memory, otherwise on <see cref="DiskThreads"/>. After a failed write or
 /// detected damage, the store accepts no more writes until it is reopened.
 /// </summary>
 public sealed partial class RocksStore : IStore
@@ -44,8 +44,8 @@ public sealed partial class RocksStore : IStore
     private readonly EntryReader _reader;
     private readonly StoreScanner _scanner;
     private readonly StoreBackup _backup;
-    private readonly ReadThreads _replicationScans;
-    private readonly ReadThreads _listingScans;
+    private readonly DiskThreads _replicationScans;
+    private readonly DiskThreads _listingScans;
     private readonly StoreWriter _writer;
     private readonly GroupCommitter _committer;
     private readonly CompactionPolicy _compactionPolicy;
@@ -89,8 +89,8 @@ public sealed partial class RocksStore : IStore
         _quarantine = new Quarantine(options, this);
         _reader = new EntryReader(_rocksDb, _recent, cache, options.NodeName);
         _scanner = new StoreScanner(_rocksDb, _recent);
-        _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
-        _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
+        _replicationScans = new DiskThreads($"store-page {options.NodeName}", ReplicationScanThreads);
+        _listingScans = new DiskThreads($"store-walk {options.NodeName}", ListingScanThreads);
         _backup = new StoreBackup(_rocksDb, _recent, _listingScans, options.ClusterId, options.TimeProvider);
         _committer = new GroupCommitter(_writer, _rocksDb, options.NodeName);
         _freeSpace = new FreeSpaceMonitor(_rocksDb, _recent, options);
@@ -436,7 +436,7 @@ public sealed partial class RocksStore : IStore
         }
 
         // Writes can wait for deferred tasks, so those must not wait for the listings of clients.
-        ReadThreads threads = kind == TaskKind.None ? _listingScans : _replicationScans;
+        DiskThreads threads = kind == TaskKind.None ? _listingScans : _replicationScans;
         return RunScanAsync<IReadOnlyList<EntryHeader>>(threads, () => _scanner.ReadExpired(now, limit, kind));
     }
 
@@ -673,7 +673,7 @@ public sealed partial class RocksStore : IStore
         return result;
     }
 
-    private ValueTask<T> RunScanAsync<T>(ReadThreads threads, Func<T> read) =>
+    private ValueTask<T> RunScanAsync<T>(DiskThreads threads, Func<T> read) =>
         new(threads.RunAsync(() => _rocksDb.Use(read)));
 
     private void StopReads()

@@ -22,12 +22,12 @@ internal sealed class EntryReader : IDisposable
     // even if these values are in memory, so that copying does not block the caller's scheduler.
     private const int MaxCallerThreadBytes = 64 * 1024;
 
-    private readonly ReadThreads _entryReads;
+    private readonly DiskThreads _entryReads;
     private readonly SingleFlightReads _singleFlight;
 
     // Headers have their own threads, because the primary reads headers to evaluate writes. Writes must not wait behind
     // reads of large values.
-    private readonly ReadThreads _headerReads;
+    private readonly DiskThreads _headerReads;
     private readonly RocksDatabase _rocksDb;
     private readonly EntryRows _entryRows;
     private readonly RecentWrites _recent;
@@ -39,11 +39,11 @@ internal sealed class EntryReader : IDisposable
         _recent = recent;
         _entryRows = new EntryRows(rocksDb);
         _cache = cache;
-        _entryReads = new ReadThreads($"store-read {nodeName}", EntryReadThreads);
+        _entryReads = new DiskThreads($"store-read {nodeName}", EntryReadThreads);
         _singleFlight = new SingleFlightReads(_entryReads, (family, key) =>
             _rocksDb.Use(() => ReadFromDisk(family, key))
         );
-        _headerReads = new ReadThreads($"store-header {nodeName}", HeaderReadThreads);
+        _headerReads = new DiskThreads($"store-header {nodeName}", HeaderReadThreads);
     }
 
     public ValueTask<Entry?> ReadAsync(string key) =>
@@ -212,7 +212,7 @@ internal sealed class EntryReader : IDisposable
 
     private async ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(
         IReadOnlyList<string> keys,
-        ReadThreads threads,
+        DiskThreads threads,
         int parts
     )
     {
@@ -249,7 +249,7 @@ internal sealed class EntryReader : IDisposable
 
     // Calls `read` for each index. Splits the indexes into at most `parts` groups, and runs each group on a read
     // thread.
-    private async ValueTask ReadInParallelAsync(ReadThreads threads, int parts, int[] indexes, Action<int> read)
+    private async ValueTask ReadInParallelAsync(DiskThreads threads, int parts, int[] indexes, Action<int> read)
     {
         if (indexes.Length == 0)
         {

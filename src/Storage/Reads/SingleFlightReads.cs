@@ -6,7 +6,7 @@ namespace Diststore.Storage.Reads;
 /// Lets callers share one queued read of the same key. A caller joins only a read that has not started, because a read
 /// that has started may miss the latest writes. Each key thus has at most one queued read. Thread-safe.
 /// </summary>
-internal sealed class SingleFlightReads(ReadThreads threads, Func<ColumnFamily, string, Entry?> read)
+internal sealed class SingleFlightReads(DiskThreads threads, Func<ColumnFamily, string, Entry?> read)
 {
     private readonly Dictionary<(ColumnFamily, string), Task<Entry?>> _queuedReads = []; // also serves as the lock
 

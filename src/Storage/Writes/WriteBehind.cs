@@ -30,6 +30,9 @@ internal sealed class WriteBehind(
     // After this time without changes, the files of the log give their space back.
     private static readonly TimeSpan IdleTime = TimeSpan.FromSeconds(15);
 
+    // With a new thread for each fold, glibc would keep the memory of a large write batch in each of its arenas.
+    private DiskThreads? _thread;
+
     private Task _fold = Task.CompletedTask;
     private long _foldBeganAt = time.GetTimestamp();
     private long _frozenStamp; // of the last change that a fold has taken
@@ -133,6 +136,7 @@ internal sealed class WriteBehind(
     public void Close(bool hasFailed)
     {
         using (log)
+        using (_thread)
         {
             if (hasFailed)
             {
@@ -153,7 +157,8 @@ internal sealed class WriteBehind(
     private void BeginFold()
     {
         _fold.GetAwaiter().GetResult();
-        _fold = Task.Factory.StartNew(Freeze(), default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        _thread ??= new DiskThreads("store-fold", threads: 1);
+        _fold = _thread.RunAsync(Freeze());
     }
 
     // Returns the fold, which any thread may run.

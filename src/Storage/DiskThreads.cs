@@ -1,25 +1,24 @@
-namespace Diststore.Storage.Reads;
+namespace Diststore.Storage;
 
 /// <summary>
-/// Dedicated threads for reads that may wait for the disk, so that such reads do not block the thread pool. Each kind
-/// of read has its own instance of this class, so that a long scan does not delay the read of one key. The queue needs
-/// no limit: <see cref="SingleFlightReads"/> queues at most one read for each key, and the callers of <c>IStore</c>
-/// limit how many reads of the other kinds they start at once.
+/// Dedicated threads for work that may wait for the disk, so that it does not block the thread pool. Each kind of work
+/// has its own instance of this class, so that a long scan does not delay the read of one key. The queue needs no limit:
+/// <c>SingleFlightReads</c> queues at most one read for each key, and the other callers limit how much they start at once.
 /// </summary>
-internal sealed class ReadThreads : IDisposable
+internal sealed class DiskThreads : IDisposable
 {
     private readonly Queue<Action> _queue = new(); // also serves as the lock
     private readonly Thread[] _threads;
     private bool _isClosed; // guarded by _queue
 
-    public ReadThreads(string name, int threads)
+    public DiskThreads(string name, int threads)
     {
         _threads = [.. Enumerable.Range(0, threads).Select(_ => new Thread(Run) { IsBackground = true, Name = name })];
         Array.ForEach(_threads, static thread => thread.Start());
     }
 
-    /// <summary>Queues a read. Thread-safe. Continuations never run on these threads.</summary>
-    public Task<T> RunAsync<T>(Func<T> read)
+    /// <summary>Queues work. Thread-safe. Continuations never run on these threads.</summary>
+    public Task<T> RunAsync<T>(Func<T> work)
     {
         var source = new TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously);
         lock (_queue)
@@ -29,14 +28,14 @@ internal sealed class ReadThreads : IDisposable
                 return Task.FromException<T>(new ObjectDisposedException(nameof(RocksStore)));
             }
 
-            _queue.Enqueue(() => RunAndComplete(source, read));
+            _queue.Enqueue(() => RunAndComplete(source, work));
             Monitor.Pulse(_queue);
         }
 
         return source.Task;
     }
 
-    /// <summary>Rejects new reads and waits for the queued ones.</summary>
+    /// <summary>Rejects new work, and waits for the queued work.</summary>
     public void Dispose()
     {
         lock (_queue)
@@ -48,11 +47,11 @@ internal sealed class ReadThreads : IDisposable
         Array.ForEach(_threads, static thread => thread.Join());
     }
 
-    private static void RunAndComplete<T>(TaskCompletionSource<T> source, Func<T> read)
+    private static void RunAndComplete<T>(TaskCompletionSource<T> source, Func<T> work)
     {
         try
         {
-            source.SetResult(read());
+            source.SetResult(work());
         }
         catch (Exception e)
         {
@@ -62,13 +61,13 @@ internal sealed class ReadThreads : IDisposable
 
     private void Run()
     {
-        while (Dequeue() is { } read)
+        while (Dequeue() is { } work)
         {
-            read();
+            work();
         }
     }
 
-    // Waits for the next read. Returns null once the queue is closed and empty.
+    // Waits for the next work. Returns null once the queue is closed and empty.
     private Action? Dequeue()
     {
         lock (_queue)
@@ -78,7 +77,7 @@ internal sealed class ReadThreads : IDisposable
                 Monitor.Wait(_queue);
             }
 
-            return _queue.TryDequeue(out Action? read) ? read : null;
+            return _queue.TryDequeue(out Action? work) ? work : null;
         }
     }
 }
