@@ -310,6 +310,17 @@ internal sealed partial class SimCluster
         QueueClients.IsStopped = true;
         longValues.IsStopped = true;
         _pump.RunUntil(faultDuration + Recovery + Settling);
+
+        // A late requeue can still cause a write, which the secondary applies a few milliseconds after the primary.
+        for (
+            int i = 0;
+            i < 10 && Masters is [var one, var other] && one.Disk.State.Applied != other.Disk.State.Applied;
+            i++
+        )
+        {
+            RunFor(TimeSpan.FromMilliseconds(5));
+        }
+
         CheckRecovered(faultDuration);
         var checks = new SimChecks(_pump, _applied, _history, _viewLog);
         checks.Run();
@@ -561,7 +572,7 @@ internal sealed partial class SimCluster
             others = ReadRecords(second);
         _pump.Require(
             records.SequenceEqual(others),
-            $"the masters hold different idempotency records ({records.Length} and {others.Length}), expired through {expiredThrough}; {context}"
+            $"the masters hold different idempotency records ({records.Length} and {others.Length}), expired through {expiredThrough}, at {first.State.Applied} and {second.State.Applied}; {context}"
         );
         IdempotencyRecords.Add((records.Length, Math.Max(range.PurgedThrough, other.PurgedThrough)));
 
