@@ -44,14 +44,15 @@ internal static class StoreOpening
         }
 
         // The watermark file records which sequence RocksDB had reached. requiredSequence is 0 if nothing was recorded.
-        (long requiredSequence, bool isManifestCut, long requiredRecords, _) = ReadWatermark(path, directory);
+        DurableWatermark watermark = ReadWatermark(path, directory);
+        long requiredSequence = watermark.Sequence;
         bool mayBeNew = requiredSequence == 0 && !directory.HasMoreDataThanNewStore;
         if (mayBeNew && !ReadOrThrow(path, () => RocksDbHandle.HasAllFamilies(path)))
         {
             return true; // the creation of the store was interrupted
         }
 
-        if (isManifestCut)
+        if (watermark.IsManifestCut)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Truncated,
@@ -92,13 +93,13 @@ internal static class StoreOpening
         }
 
         RedoPosition start = ReadOrThrow(path, () => MetaRows.ReadRedo(db));
-        (long readable, long synced) = RedoLog.Count(path, start, requiredRecords);
+        (long readable, long synced) = RedoLog.Count(path, start, watermark);
         if (readable < synced)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Truncated,
                 $"the redo log (diststore.redo.*) in the data directory {path} is missing, cut off or damaged: "
-                    + $"only {readable - start.Records} of its {synced - start.Records} records can be read"
+                    + $"only {readable - start.Records} of at least {synced - start.Records} records can be read"
             );
         }
 

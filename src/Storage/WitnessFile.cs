@@ -30,7 +30,7 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
     private const int MaxReadBytes = 8 << 20;
 
     private readonly string _path;
-    private readonly ReadThreads _thread; // one thread, so the operations run in order
+    private readonly DiskThreads _thread; // one thread, so the operations run in order
     private volatile WitnessLogState _state = WitnessLogState.Damaged;
 
     /// <summary>Opens the log in a data directory.</summary>
@@ -53,7 +53,7 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
             Clear(setsAside: false);
         }
 
-        _thread = new ReadThreads($"witness {nodeName}", threads: 1);
+        _thread = new DiskThreads($"witness {nodeName}", threads: 1);
     }
 
     public WitnessLogState State => _state;

@@ -14,7 +14,7 @@ namespace Diststore.Storage.Backups;
 internal sealed class StoreBackup(
     RocksDatabase rocksDb,
     RecentWrites recent,
-    ReadThreads threads,
+    DiskThreads threads,
     string ownClusterId,
     TimeProvider time
 )

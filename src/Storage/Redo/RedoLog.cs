@@ -58,9 +58,12 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
     /// </summary>
     /// <param name="folder">The data directory.</param>
     /// <param name="start">The position that RocksDB has.</param>
-    /// <param name="synced">The watermark's number. After a power cut it is old, and only later records show more.</param>
-    public static (long Readable, long Synced) Count(string folder, RedoPosition start, long synced)
+    /// <param name="watermark">After a power cut its number is old, and only later records show more.</param>
+    public static (long Readable, long Synced) Count(string folder, RedoPosition start, DurableWatermark watermark)
     {
+        // As after "rm diststore.*". Even a store that was closed in order keeps its empty files.
+        bool isAllGone = watermark.Sequence == 0 && start != default && Directory.GetFiles(folder, FilePattern) is [];
+        long synced = isAllGone ? start.Records + 1 : watermark.Records;
         long readable = start.Records;
         foreach (byte[] body in Salvage(folder, start))
         {

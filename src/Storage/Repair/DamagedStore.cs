@@ -203,7 +203,7 @@ internal sealed class DamagedStore : IDisposable
             AppliedBatches = applied;
             state = state with { Pending = pending.ToImmutable() };
             RedoPosition start = MetaRows.ReadRedo(_db);
-            (long readable, long synced) = RedoLog.Count(path, start, watermark.Records);
+            (long readable, long synced) = RedoLog.Count(path, start, watermark);
             IEnumerable<byte[]> records = readable < synced ? RedoLog.Salvage(path, start) : RedoLog.Read(path, start);
             RedoneState redone = RedoneState.Of(state, start.Records, records, watermark.Applied);
             RedoneBatches = redone.AppliedBatches;

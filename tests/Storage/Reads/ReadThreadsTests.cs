@@ -9,8 +9,8 @@ public sealed class ReadThreadsTests
     [Fact]
     public async Task Busy_threads_do_not_delay_other_instances()
     {
-        using var busy = new ReadThreads("busy", 1);
-        using var other = new ReadThreads("other", 1);
+        using var busy = new DiskThreads("busy", 1);
+        using var other = new DiskThreads("other", 1);
         using var release = new ManualResetEventSlim();
         Task<int> first = busy.RunAsync(() =>
         {
@@ -28,7 +28,7 @@ public sealed class ReadThreadsTests
     [Fact]
     public async Task Reads_run_concurrently_on_dedicated_threads()
     {
-        using var threads = new ReadThreads("lane", 2);
+        using var threads = new DiskThreads("lane", 2);
         using var both = new Barrier(2);
         Task<bool>[] reads =
         [
@@ -45,7 +45,7 @@ public sealed class ReadThreadsTests
     [Fact]
     public async Task An_exception_reaches_the_caller_and_the_thread_continues()
     {
-        using var threads = new ReadThreads("lane", 1);
+        using var threads = new DiskThreads("lane", 1);
 
         await Assert.ThrowsAsync<InvalidDataException>(() =>
             threads.RunAsync<int>(() => throw new InvalidDataException())
@@ -56,7 +56,7 @@ public sealed class ReadThreadsTests
     [Fact]
     public async Task Dispose_waits_for_queued_reads_and_rejects_new_ones()
     {
-        var threads = new ReadThreads("lane", 1);
+        var threads = new DiskThreads("lane", 1);
         Task<int>[] reads = [.. Enumerable.Range(0, 10).Select(i => threads.RunAsync(() => i))];
         threads.Dispose();
 

@@ -10,7 +10,7 @@ public sealed class SingleFlightReadsTests
     [Fact]
     public async Task A_key_has_at_most_one_queued_and_one_running_read()
     {
-        using var threads = new ReadThreads("test", threads: 1);
+        using var threads = new DiskThreads("test", threads: 1);
         using var mayContinue = new SemaphoreSlim(0);
         using var hasBegun = new SemaphoreSlim(0);
         int reads = 0;

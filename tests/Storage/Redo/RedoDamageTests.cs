@@ -110,6 +110,16 @@ public sealed class RedoDamageTests : IAsyncLifetime
         }
     }
 
+    [SkippableFact]
+    public async Task A_store_without_its_log_and_its_watermark_is_refused()
+    {
+        using TestFolder killed = _running.CopyAsKilled();
+        Array.ForEach(Directory.GetFiles(killed.Options.Path, RedoLog.FilePattern), File.Delete);
+        File.Delete(Path.Combine(killed.Options.Path, WatermarkFile.Name));
+
+        await AssertRefusedAsync(killed, repairs: true);
+    }
+
     /// <summary>After a power cut the watermark is old, because it is not synced.</summary>
     [SkippableTheory]
     [InlineData(0)]
