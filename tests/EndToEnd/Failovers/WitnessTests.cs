@@ -234,7 +234,7 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
     [SkippableTheory, Trait("Category", "nightly")]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_full_disk_of_the_witness_ends_in_an_event_and_harms_nothing_else(bool isFilledByOtherFile)
+    public async Task With_a_full_disk_of_the_witness_writes_wait_for_the_former_master(bool isFilledByOtherFile)
     {
         _smallDisk = SmallDisk.Mount("64m");
         string[] small = [$"Data:Path={_smallDisk.Path}/data"]; // as the learner, it then has no room for the data
@@ -247,18 +247,14 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
             _smallDisk.Fill();
         }
 
-        await FillAsync(primary, UsualMegabytes);
-        await primary.Http.WaitForEventAsync($"{witness.Name} cannot keep the log of a witness");
-        await primary.Http.WaitForEventAsync(Dropped);
-        await _load.WaitForProgressAsync();
-        if (!isFilledByOtherFile)
-        {
-            await witness.WaitForLogAsync("has stopped copying the data");
-        }
+        Task filling = FillAsync(primary, UsualMegabytes);
 
-        await _load.CheckAsync(witness);
-
+        await primary.Http.WaitForEventAsync($"the disk or the log of the witness {witness.Name} is full");
+        Assert.False(filling.IsCompleted);
         former.Start();
+        await filling;
+        await _load.WaitForProgressAsync();
+        Assert.DoesNotContain(Dropped, (await primary.Http.FetchAsync("/v1/events?limit=1000")).Text);
         ClusterView after = await _cluster.WaitForTwoMastersAsync(primary, Deadline);
         Assert.Equal([primary.Name, former.Name], after.Masters);
         await CheckLastValueAsync(former, UsualMegabytes);
