@@ -89,10 +89,12 @@ internal sealed partial class FreeSpaceMonitor
 
     private DiskNeeds ReadNeeds()
     {
-        // Both numbers are upper limits for the live keys: one includes the deleted keys, and the other the values.
+        // Both numbers are upper limits for the live keys: one includes replaced rows, and the other the values. A
+        // tombstone's row in its own index is less than twice as long as that in the index of changes.
         StoreState state = _recent.State;
         long withValues = state.LiveBytes + (state.Entries * IndexRowOverheadBytes);
-        long keyBytes = Math.Min(_rocksDb.TableBytes(ColumnFamily.Changes), withValues);
+        long ofIndex = _rocksDb.TableBytes(ColumnFamily.Changes) - (_rocksDb.TableBytes(ColumnFamily.Tombstones) / 2);
+        long keyBytes = Math.Clamp(ofIndex, 0, withValues);
         return _rocksDb.Budget.NeedsOf(_rocksDb.TotalTableBytes, keyBytes);
     }
 

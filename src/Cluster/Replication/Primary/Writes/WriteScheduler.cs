@@ -35,6 +35,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     private volatile bool _mayEvaluateLonger;
     private Task _readingAhead = Task.CompletedTask;
     private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
+    private TimeSpan _deletePause; // after the last batch
 
     // After an evaluation has delayed other writes, slow writes pause for as long. So they get at most half of the
     // time. A write counts as slow if its client's previous one took long.
@@ -140,6 +141,12 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
             await context.Delay(SecondAttemptDelay);
         }
 
+        if (_deletePause >= EvaluationPause)
+        {
+            await context.Delay(_deletePause);
+        }
+
+        _deletePause = TimeSpan.Zero;
         _taken = [];
         while (_taken.Count == 0)
         {
@@ -209,6 +216,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
             _evaluationTime = TimeSpan.Zero; // the loop now waits for the disk
         }
 
+        _deletePause = DeletePace.PauseAfter(evaluated);
         ReturnToQueue(writes);
     }
 
