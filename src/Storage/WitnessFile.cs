@@ -3,7 +3,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Files;
-using Diststore.Storage.Reads;
 using Diststore.Storage.Rows;
 using Microsoft.Win32.SafeHandles;
 

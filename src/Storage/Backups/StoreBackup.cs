@@ -3,7 +3,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
-using Diststore.Storage.Reads;
 using Diststore.Storage.Recent;
 using Diststore.Storage.Repair;
 using Diststore.Storage.Rows;

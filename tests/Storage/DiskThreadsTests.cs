@@ -1,8 +1,6 @@
-using Diststore.Storage.Reads;
+namespace Diststore.Storage.Tests;
 
-namespace Diststore.Storage.Tests.Reads;
-
-public sealed class ReadThreadsTests
+public sealed class DiskThreadsTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
 
