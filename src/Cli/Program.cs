@@ -1,5 +1,11 @@
 using Diststore.Cli;
 using Diststore.Cli.Invocation;
+using Diststore.Cli.Running;
+
+if (args is [Guard.Argument, string milliseconds, string id])
+{
+    return Guard.RunAsync(milliseconds, id).GetAwaiter().GetResult();
+}
 
 using Terminal terminal = Terminal.FromConsole();
 if (ArgumentBytes.FindError(args) is { } error)

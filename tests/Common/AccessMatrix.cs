@@ -92,6 +92,7 @@ internal static class AccessMatrix
         new("GET /v1/kv", "read", "/v1/kv?count=true", Shows: "\"count\":1,", SpansRules: true),
         new("GET /v1/kv", "read", "/v1/kv?prefix={k}"),
         new("GET /v1/kv", "read", "/v1/kv?limit=0", Shows: "\"id\""),
+        new("GET /v1/deployments", "read", "/v1/deployments?prefix={k}"),
         new("GET /v1/history", "read", "/v1/history", SpansRules: true),
         new("GET /v1/history", "read", "/v1/history?prefix={k}"),
         new("GET /v1/history/{key}", "read", "/v1/history/{k}"),

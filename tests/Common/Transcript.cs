@@ -69,7 +69,7 @@ internal sealed partial record Transcript(string Commands, string Shown)
 
     /// <summary>
     /// Runs the commands in one shell, and returns their output. Fails unless it is the shown one. Only the names of
-    /// nodes, times, and the versions in a table may differ.
+    /// nodes, times, versions, and the widths of a table's columns may differ.
     /// </summary>
     /// <param name="directory">The working directory.</param>
     /// <param name="variables">Environment variables, each as <c>NAME=VALUE</c>.</param>
@@ -84,10 +84,12 @@ internal sealed partial record Transcript(string Commands, string Shown)
         );
 
         string printed = output.ReplaceLineEndings();
-        bool isSame = Varying().Replace(Shown, "*") == Varying().Replace(printed, "*");
+        bool isSame = WithoutVarying(Shown) == WithoutVarying(printed);
         Assert.True(isSame, $"The page shows:\n{Shown}\nThe commands printed:\n{printed}");
         return printed;
     }
+
+    private static string WithoutVarying(string text) => Gap().Replace(Varying().Replace(text, "*"), "  ");
 
     private static void ReadConsole(string block, StringBuilder commands, StringBuilder shown)
     {
@@ -115,6 +117,9 @@ internal sealed partial record Transcript(string Commands, string Shown)
     [GeneratedRegex(@"\A(//|#) (?<name>\w+\.\w+)\n")]
     private static partial Regex FileName();
 
-    [GeneratedRegex(@"node-\d|[\d-]{10}T[\d:.]+Z|  \d+-\d+ +")]
+    [GeneratedRegex(@"(?<=\S)  +")]
+    private static partial Regex Gap();
+
+    [GeneratedRegex(@"node-\d|[\d-]{10}T[\d:.]+Z|(?<=^|  |of )\d+-\d+(?=  |$)", RegexOptions.Multiline)]
     private static partial Regex Varying();
 }

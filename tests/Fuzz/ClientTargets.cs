@@ -12,7 +12,7 @@ internal static class ClientTargets
     /// <summary>A file for <c>diststore import</c>. Its entries survive an export.</summary>
     public static bool ParseImport(byte[] input)
     {
-        var lines = new FileLines(new MemoryStream(input));
+        var lines = new FileLines(new MemoryStream(input), warn: static _ => { });
         bool hasEntry = false;
         try
         {

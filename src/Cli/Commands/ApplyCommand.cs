@@ -1,7 +1,6 @@
 using System.CommandLine;
 using Diststore.Cli.Configuring;
 using Diststore.Cli.Invocation;
-using Diststore.Cli.Transfer;
 using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
@@ -31,17 +30,19 @@ internal sealed class ApplyCommand : ClusterCommand
     {
         Description = "Accept several transactions, for more than 256 changes or 4 MiB.",
     };
+    private readonly MessageOption _message = new();
+    private readonly ValueDiff _diff = new();
 
     public ApplyCommand(SharedOptions shared)
         : base(
             "apply",
-            "Make the keys below a prefix equal to a folder. Prints the difference, and writes it in one transaction.",
+            "Make the keys below a prefix equal to a folder. Prints the difference, and writes it as one deployment.",
             shared,
             "diststore apply ./shop --prefix config/shop/ --prune",
-            "diststore apply ./shop --prefix config/shop/ --dry-run"
+            "diststore apply ./shop --prefix config/shop/ --dry-run --diff"
         )
     {
-        AddParameters(_source, _prefix, _prune, _dryRun, _yes);
+        AddParameters(_source, _prefix, _prune, _dryRun, _diff, _message, _yes);
     }
 
     /// <inheritdoc/>
@@ -58,21 +59,34 @@ internal sealed class ApplyCommand : ClusterCommand
             throw new UsageException($"--prefix must end with a slash, a colon or a dot, such as '{prefix}/'");
         }
 
-        Dictionary<string, FileEntry?> wanted = SourceFolder.Read(parsed.GetRequiredValue(_source), prefix);
+        NoteBody note = _message.NoteOf(parsed);
+        var folder = new SourceFolder(parsed.GetRequiredValue(_source), prefix);
         bool prunes = parsed.GetValue(_prune);
-        if (prunes && wanted.Count == 0)
+        if (prunes && folder.Entries.Count == 0)
         {
             throw new UsageException("the folder has no files, so nothing is pruned; see 'diststore delete --prefix'");
         }
 
+        note = parsed.GetValue(_dryRun)
+            ? note
+            : await Checkout.DescribeAsync(Terminal, folder.RealPath, note, cancellationToken);
+
+        // The deployments are read before the entries. So a deployment in between refuses this one.
+        DeploymentsResponse deployments = await client.Histories.ReadDeploymentsAsync(
+            prefix,
+            limit: 1,
+            cancellationToken
+        );
         Dictionary<string, DiststoreEntry> current = await Difference.ReadAsync(client, prefix, cancellationToken);
-        foreach (string key in current.Keys.Where(_ => prunes))
+        Report("these names begin with a dot, and are skipped", folder.Skipped);
+        if (prunes)
         {
-            wanted.TryAdd(key, null);
+            Prune(folder, current.Keys);
         }
 
-        var difference = new Difference(current, wanted);
-        await difference.PrintAsync(Terminal, OutputOf(parsed));
+        var difference = new Difference(current, folder.Entries, deployments.MaxValueBytes);
+        await difference.PrintAsync(Terminal, OutputOf(parsed), _diff.IsShown(parsed, Terminal));
+        difference.ReportFinalChanges(Terminal, deployments.HistoryPrefixes);
         if (parsed.GetValue(_dryRun))
         {
             return difference.Count > 0 ? ExitCode.Negative : ExitCode.Success;
@@ -86,7 +100,31 @@ internal sealed class ApplyCommand : ClusterCommand
             );
         }
 
-        await difference.WriteAsync(client, cancellationToken);
+        await difference.WriteAsync(client, new DeploymentPartBody(prefix, deployments.After, note), cancellationToken);
         return ExitCode.Success;
+    }
+
+    private void Prune(SourceFolder folder, IEnumerable<string> keys)
+    {
+        ILookup<bool, string> withoutFile = keys.Where(key =>
+                !folder.Entries.ContainsKey(key) && !folder.IsSkipped(key)
+            )
+            .ToLookup(folder.IsInEmptyFolder);
+        Report(
+            "these keys stay, because their folder is empty, as that of a missing submodule is",
+            [.. withoutFile[true]]
+        );
+        foreach (string key in withoutFile[false])
+        {
+            folder.Entries[key] = null;
+        }
+    }
+
+    private void Report(string what, List<string> names)
+    {
+        if (names is not [])
+        {
+            Terminal.Report($"{what}: {EscapedText.OfSome(names)}");
+        }
     }
 }

@@ -13,6 +13,7 @@ internal sealed class GetCommand : ClusterCommand
 
     private readonly Argument<string> _key = EntryOptions.Key();
     private readonly DatabaseOption _database = new();
+    private readonly MaxStaleOption _maxStale = new();
     private readonly Option<bool> _strong = new("--strong")
     {
         Description = "Read the newest value. Without it, the value can be up to a second old by default.",
@@ -28,7 +29,7 @@ internal sealed class GetCommand : ClusterCommand
             "diststore get --strong greeting -o json"
         )
     {
-        AddParameters(_key, _strong, _database);
+        AddParameters(_key, _strong, _maxStale, _database);
     }
 
     /// <inheritdoc/>
@@ -39,7 +40,13 @@ internal sealed class GetCommand : ClusterCommand
     )
     {
         string key = _database.ToStored(parsed, parsed.GetRequiredValue(_key));
-        ReadOptions? options = parsed.GetValue(_strong) ? ReadOptions.Strong : null;
+        TimeSpan? maxStale = _maxStale.TimeOf(parsed);
+        if (maxStale is not null && parsed.GetValue(_strong))
+        {
+            throw new UsageException("--strong and --max-stale cannot be combined");
+        }
+
+        ReadOptions options = parsed.GetValue(_strong) ? ReadOptions.Strong : new() { MaxStale = maxStale };
         bool isJson = OutputOf(parsed) == OutputKind.Json;
         try
         {

@@ -1,5 +1,7 @@
 using System.CommandLine;
+using Diststore.Cli.Configuring;
 using Diststore.Cli.Invocation;
+using Diststore.Cli.Transfer;
 using Diststore.Client;
 using Diststore.Server.Formats;
 
@@ -13,18 +15,24 @@ internal sealed class HistoryCommand : ClusterCommand
     {
         Description = "Delete the history instead, such as that of a secret. Needs an admin token.",
     };
+    private readonly Option<bool> _deployments = new("--deployments")
+    {
+        Description =
+            "List the runs of apply and rollback instead. Only the time and the token are the cluster's word.",
+    };
+    private readonly ValueDiff _diff = new();
 
     public HistoryCommand(SharedOptions shared)
         : base(
             "history",
-            "Show the changes of keys, the newest first: the time, the token, the new version and the former value.",
+            "Show the changes of keys, the newest first: the time, the token, the new version and the deployment.",
             shared,
             "diststore history flags/checkout",
-            "diststore history --prefix config/shop/",
+            "diststore history --prefix config/shop/ --deployments",
             "diststore history config/shop/Password --forget"
         )
     {
-        AddParameters(_keys.Key, _keys.Prefix, _forget);
+        AddParameters(_keys.Key, _keys.Prefix, _deployments, _diff, _forget);
     }
 
     /// <inheritdoc/>
@@ -34,6 +42,11 @@ internal sealed class HistoryCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
+        if (parsed.GetValue(_deployments))
+        {
+            return await ShowDeploymentsAsync(client, parsed, cancellationToken);
+        }
+
         HistoryResponse history = await _keys.ReadAsync(client, parsed, cancellationToken);
         (string Key, RecordBody Record)[] records =
         [
@@ -62,50 +75,125 @@ internal sealed class HistoryCommand : ClusterCommand
             return ExitCode.Negative;
         }
 
-        int width = records.Max(static item => item.Record.Token?.Length ?? 0);
-        if (OutputOf(parsed) == OutputKind.Table)
-        {
-            await Terminal.Text.WriteLineAsync(Row("TIME", "TOKEN", "VERSION", "CHANGE", "KEY", "FORMER VALUE"));
-        }
-
-        HashSet<string> hidden = [.. history.Keys.Where(static key => key.ValuesHidden).Select(static key => key.Key)];
-        foreach ((string key, RecordBody listed) in records)
-        {
-            RecordBody record = listed.Former is { } former
-                ? listed with
-                {
-                    Former = await client.Histories.WithValueAsync(key, former, cancellationToken),
-                }
-                : listed;
-            string absence = record.Former switch
-            {
-                { } state when state.ExpiresAt <= history.Now => "expired",
-                _ when hidden.Contains(key) => "only for tokens that may write the key",
-                _ => "not kept",
-            };
-            string[] fields =
-            [
-                Rfc3339.Format(record.Time),
-                record.Token ?? "-",
-                record.Version,
-                record.Deleted ? "delete" : "put",
-                EscapedText.Of(key),
-            ];
-            string line = OutputOf(parsed) switch
-            {
-                OutputKind.Json => ToJson(key, record),
-                OutputKind.Plain => string.Join('\t', [.. fields, Show(record.Former, int.MaxValue, absence)]),
-                _ => Row([.. fields, Show(record.Former, EscapedText.ShownCharacters, absence)]),
-            };
-            await Terminal.Text.WriteLineAsync(line);
-        }
-
+        await PrintAsync(client, parsed, history, records, cancellationToken);
         await Terminal.Text.FlushAsync(cancellationToken);
         ReportGaps(history);
         return ExitCode.Success;
+    }
 
-        string Row(params string[] cells) =>
-            $"{cells[0], -24}  {cells[1].PadRight(width), -5}  {cells[2], -12}  {cells[3], -6}  {cells[4]}  {cells[5]}";
+    private async Task<int> ShowDeploymentsAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
+    {
+        if (parsed.GetValue(_forget) || parsed.GetValue(_diff))
+        {
+            throw new UsageException("--deployments cannot be combined with --forget or --diff");
+        }
+
+        DeploymentsResponse list = await Deployments.ReadAsync(client, _keys.Select(parsed).Text, cancellationToken);
+        if (list.Deployments is [])
+        {
+            Terminal.Report("no deployment of these keys is recorded");
+            return ExitCode.Negative;
+        }
+
+        await Deployments.PrintAsync(list.Deployments, Terminal, OutputOf(parsed));
+        return ExitCode.Success;
+    }
+
+    private async Task PrintAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        HistoryResponse history,
+        (string Key, RecordBody Record)[] records,
+        CancellationToken cancellationToken
+    )
+    {
+        OutputKind output = OutputOf(parsed);
+        bool showsDiffs = output != OutputKind.Json && _diff.IsShown(parsed, Terminal);
+        Dictionary<string, KeyHistoryBody> histories = history.Keys.ToDictionary(static key => key.Key);
+        string[][] rows = [.. records.Select(item => CellsOf(histories[item.Key], item.Record, history.Now))];
+        string[] lines = [.. rows.Select(static row => string.Join('\t', row))];
+        if (output == OutputKind.Table)
+        {
+            string[] table = Columns.Align([
+                ["TIME", "TOKEN", "VERSION", "CHANGE", "KEY", "FORMER VALUE", "DEPLOYMENT"],
+                .. rows,
+            ]);
+            await Terminal.Text.WriteLineAsync(table[0]);
+            lines = table[1..];
+        }
+
+        // A record has only the state that it has replaced. The state that it has written is in the record before it.
+        Dictionary<string, (string? Version, FileEntry? State)> later = [];
+        foreach (((string key, RecordBody listed), string line) in records.Zip(lines))
+        {
+            bool needsValue = listed.Former is not null && (showsDiffs || output == OutputKind.Json);
+            RecordBody record = needsValue
+                ? listed with
+                {
+                    Former = await client.Histories.WithValueAsync(key, listed.Former!, cancellationToken),
+                }
+                : listed;
+            await Terminal.Text.WriteLineAsync(output == OutputKind.Json ? ToJson(key, record) : line);
+            if (!showsDiffs)
+            {
+                continue;
+            }
+
+            FileEntry? former = record.Former is { Value: { } value } state
+                ? new(key, value, state.ContentType, state.ExpiresAt)
+                : null;
+            FileEntry? written = record.Deleted ? null : await ReadWrittenAsync(key, record);
+            later[key] = (record.Former?.Version, former);
+            if ((former is not null || record.Former is null) && (written is not null || record.Deleted))
+            {
+                await Terminal.Text.WriteLineAsync(ValueDiff.Of(key, former, written));
+            }
+        }
+
+        // Returns null if the value is unknown. A renewed expiry changes the version without a record, and a gap hides more.
+        async Task<FileEntry?> ReadWrittenAsync(string key, RecordBody record)
+        {
+            if (!later.TryGetValue(key, out (string? Version, FileEntry? State) next))
+            {
+                DiststoreEntry? entry = (await client.GetSnapshotAsync([key], options: null, cancellationToken))[0];
+                next =
+                    entry is null || CollectionInfo.Of(entry.Info) is not null
+                        ? default
+                        : (
+                            $"{entry.Version}",
+                            new(key, entry.Value.ToArray(), entry.ContentType, entry.Info.ExpiresAt)
+                        );
+            }
+
+            bool isRenewed = next.State?.ExpiresAt is not null && record.Time >= histories[key].CompleteSince;
+            return next.Version == record.Version || isRenewed ? next.State : null;
+        }
+    }
+
+    private static string[] CellsOf(KeyHistoryBody key, RecordBody record, DateTimeOffset now)
+    {
+        string former = record.Former switch
+        {
+            null => "(absent)",
+            { Kept: true } state => $"({state.Size} bytes)",
+            var state when state.ExpiresAt <= now => $"({state.Size} bytes, expired)",
+            var state when key.ValuesHidden => $"({state.Size} bytes, only for tokens that may write the key)",
+            var state => $"({state.Size} bytes, not kept)",
+        };
+        return
+        [
+            Rfc3339.Format(record.Time),
+            record.Token ?? "-",
+            record.Version,
+            record.Deleted ? "delete" : "put",
+            EscapedText.Of(key.Key),
+            former,
+            record.Deployment ?? "-",
+        ];
     }
 
     private static string ExplainNoRecords(HistoryResponse history)
@@ -147,6 +235,7 @@ internal sealed class HistoryCommand : ClusterCommand
             json.WriteString("token", record.Token);
             json.WriteString("version", record.Version);
             json.WriteString("kind", record.Deleted ? "delete" : "put");
+            json.WriteString("deployment", record.Deployment);
             if (record.Former is { } former)
             {
                 Change put = (former with { Key = key }).ToPut(node: null);
@@ -155,12 +244,4 @@ internal sealed class HistoryCommand : ClusterCommand
                 json.WriteEndObject();
             }
         });
-
-    private static string Show(EntryBody? former, int maxCharacters, string absence) =>
-        former switch
-        {
-            null => "(absent)",
-            { Value: { } value } => EscapedText.Of(value, maxCharacters),
-            _ => $"({former.Size} bytes, {absence})",
-        };
 }

@@ -123,7 +123,7 @@ internal sealed class ImportCommand : ClusterCommand
             return await CheckAsync(stream, parsed, cancellationToken);
         }
 
-        var import = new Import(client, new FileLines(stream), connections);
+        var import = new Import(client, new FileLines(stream, Terminal.Report), connections);
         try
         {
             using var progress = new ProgressLine(Terminal);
@@ -208,7 +208,7 @@ internal sealed class ImportCommand : ClusterCommand
     private async Task<int> CheckAsync(Stream stream, ParseResult parsed, CancellationToken cancellationToken)
     {
         using DiststoreClient client = Shared.CreateClient(parsed, DryRunTimeoutSeconds);
-        var lines = new FileLines(stream);
+        var lines = new FileLines(stream, Terminal.Report);
         long valid = 0;
         long expired = 0;
         long invalid = 0;

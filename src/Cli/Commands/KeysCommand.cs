@@ -22,6 +22,7 @@ internal sealed class KeysCommand : ClusterCommand
     };
 
     private readonly DatabaseOption _database = new();
+    private readonly MaxStaleOption _maxStale = new();
 
     public KeysCommand(SharedOptions shared)
         : base(
@@ -35,7 +36,7 @@ internal sealed class KeysCommand : ClusterCommand
             "diststore keys old/ -0 | xargs -0 -r -n 1 diststore delete --"
         )
     {
-        AddParameters(_prefix, _values, _count, _nulSeparated, _database);
+        AddParameters(_prefix, _values, _count, _nulSeparated, _maxStale, _database);
     }
 
     /// <inheritdoc/>
@@ -48,33 +49,26 @@ internal sealed class KeysCommand : ClusterCommand
         string wanted = parsed.GetValue(_prefix) ?? "";
         bool isPattern = HasUnescapedStar(wanted);
         KeySelection selection = _database.Select(parsed, PrefixOf(wanted));
+        TimeSpan? maxStale = _maxStale.TimeOf(parsed);
         var options = new ListOptions
         {
             Match = isPattern ? _database.ToStored(parsed, wanted) : null,
-            Consistency = Consistency.Strong,
+            Consistency = maxStale is null ? Consistency.Strong : Consistency.Bounded,
+            MaxStale = maxStale,
         };
         int databasePrefixLength = _database.ToStored(parsed, "").Length;
         bool isNulSeparated = parsed.GetValue(_nulSeparated);
         OutputKind output = OutputOf(parsed);
-        Option<bool>[] exclusiveOptions = [_values, _count, _nulSeparated];
-        if (exclusiveOptions.Count(option => parsed.GetValue(option)) > 1)
-        {
-            throw new UsageException("--values, --count and --null cannot be combined");
-        }
-
-        if (output == OutputKind.Json && isNulSeparated)
-        {
-            throw new UsageException("--null cannot be combined with JSON");
-        }
-
+        CheckOptions(parsed);
         IAsyncEnumerable<EntryInfo> infos = client
             .ListAsync(selection.Prefix, options, cancellationToken)
             .Where(info => selection.Includes(info.Key));
         if (parsed.GetValue(_count))
         {
-            KeyCount count = isPattern
-                ? await infos.AggregateAsync(new KeyCount(0, 0), Add, cancellationToken)
-                : await selection.CountAsync(client, cancellationToken);
+            KeyCount count =
+                isPattern || maxStale is not null
+                    ? await infos.AggregateAsync(new KeyCount(0, 0), Add, cancellationToken)
+                    : await selection.CountAsync(client, cancellationToken);
             string table = $"{count.Keys:N0} keys, {count.Bytes:N0} bytes of values without large collections";
             return await PrintAsync(parsed, count, $"{count.Keys}", table);
         }
@@ -124,6 +118,20 @@ internal sealed class KeysCommand : ClusterCommand
         return ExitCode.Success;
 
         EntryInfo AsInDatabase(EntryInfo info) => info with { Key = info.Key[databasePrefixLength..] };
+    }
+
+    private void CheckOptions(ParseResult parsed)
+    {
+        Option<bool>[] exclusiveOptions = [_values, _count, _nulSeparated];
+        if (exclusiveOptions.Count(option => parsed.GetValue(option)) > 1)
+        {
+            throw new UsageException("--values, --count and --null cannot be combined");
+        }
+
+        if (OutputOf(parsed) == OutputKind.Json && parsed.GetValue(_nulSeparated))
+        {
+            throw new UsageException("--null cannot be combined with JSON");
+        }
     }
 
     private static bool HasUnescapedStar(string text) => text.Replace(@"\*", "").Contains('*');

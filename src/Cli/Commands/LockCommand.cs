@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Diagnostics;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Running;
 using Diststore.Client;
@@ -10,6 +11,8 @@ internal sealed class LockCommand : ClusterCommand
 {
     // The lease is lost a tenth of its term before another holder can begin. Half of that allows for clocks.
     private const int TermsPerStop = 40;
+
+    private static readonly TimeSpan MaxHold = TimeSpan.FromDays(31);
 
     private readonly Argument<string> _key = EntryOptions.Key();
     private readonly Argument<string[]> _command = new("command")
@@ -27,6 +30,11 @@ internal sealed class LockCommand : ClusterCommand
         Description = "Time after which another process takes the lock of a failed one: 1s to 10m. Default: 30s.",
         HelpName = "TIME",
     };
+    private readonly Option<string?> _hold = new("--hold")
+    {
+        Description = "Keep the lock taken for this long from its start, even if the command ends earlier. Up to 31d.",
+        HelpName = "TIME",
+    };
 
     public LockCommand(SharedOptions shared)
         : base(
@@ -34,10 +42,10 @@ internal sealed class LockCommand : ClusterCommand
             $"Run a command while this process holds a lock, and exit with its code. If the lock is lost, the command is ended, and the code is {ExitCode.LockLost}.",
             shared,
             "diststore lock locks/migration -- ./migrate",
-            "diststore lock locks/nightly --no-wait -- ./report --all"
+            "diststore lock locks/nightly --no-wait --hold 1h -- ./report --all"
         )
     {
-        AddParameters(_key, _command, _noWait, _term);
+        AddParameters(_key, _command, _noWait, _term, _hold);
     }
 
     /// <inheritdoc/>
@@ -53,6 +61,12 @@ internal sealed class LockCommand : ClusterCommand
         }
 
         TimeSpan term = Durations.Parse(parsed.GetValue(_term) ?? "30s");
+        TimeSpan hold = parsed.GetValue(_hold) is { } text ? Durations.Parse(text) : TimeSpan.Zero;
+        if (hold > MaxHold)
+        {
+            throw new UsageException($"--hold must be at most {MaxHold.Days}d");
+        }
+
         await using DiststoreLease? lease = await AcquireAsync(client, parsed, term, cancellationToken);
         if (lease is null)
         {
@@ -60,28 +74,32 @@ internal sealed class LockCommand : ClusterCommand
             return ExitCode.LockHeld;
         }
 
-        if (lease.IsHeld)
+        long began = Stopwatch.GetTimestamp();
+        var run = new LockedRun(Terminal, lease, stopTime: term / TermsPerStop);
+        if (!lease.IsHeld || await run.RunAsync(parsed.GetRequiredValue(_command)) is not { } code)
         {
-            // The group is disposed of first, so that none of its processes outlives the lease.
-            using var group = new ProcessGroup(Terminal, parsed.GetRequiredValue(_command), start =>
-                start.Environment["DISTSTORE_FENCING_TOKEN"] = lease.FencingToken.ToString()
-            );
-            if (Terminal.IsProcessConsole)
-            {
-                group.ForwardSignals();
-            }
-
-            await group.Process.WaitForExitAsync(lease.Lost).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (group.Process.HasExited && lease.IsHeld)
-            {
-                return group.Process.ExitCode;
-            }
-
-            await group.TerminateAsync(term / TermsPerStop);
+            Terminal.Report("the lock was lost, so the command may not have done all its work under it");
+            return ExitCode.LockLost;
         }
 
-        Terminal.Report("the lock was lost, so the command may not have done all its work under it");
-        return ExitCode.LockLost;
+        await HoldAsync(lease, hold - Stopwatch.GetElapsedTime(began));
+        return code;
+    }
+
+    // The exit code stays that of the command, because a script would otherwise repeat a job that is done.
+    private async Task HoldAsync(DiststoreLease lease, TimeSpan time)
+    {
+        try
+        {
+            if (time > TimeSpan.Zero && !await lease.LeaveTakenAsync(time))
+            {
+                Terminal.Report("the lock was lost after the command had ended, so --hold has no effect");
+            }
+        }
+        catch (DiststoreException e)
+        {
+            Terminal.Report($"--hold may have no effect: {Failures.MessageOf(e)}");
+        }
     }
 
     private async Task<DiststoreLease?> AcquireAsync(

@@ -12,11 +12,16 @@ internal sealed class RollbackCommand : ClusterCommand
     private readonly Option<string?> _to = new("--to")
     {
         Description =
-            "A version of KEY, or a time: 10m for ten minutes ago, or one as 'history' prints it. "
-            + "A change at that very time stays, so give an earlier time to undo it. "
-            + "Default for KEY: the state before its last change.",
-        HelpName = "VERSION|TIME",
+            "A version of KEY, the id of a deployment of PREFIX, or a time: 10m for ten minutes ago, or one as 'history' "
+            + "prints it. That change stays. Default: undo the last change of KEY, or the last deployment of PREFIX.",
+        HelpName = "VERSION|ID|TIME",
     };
+    private readonly Option<bool> _dryRun = new("--dry-run")
+    {
+        Description = "Only print the difference. Exit code 1 if there is one.",
+    };
+    private readonly MessageOption _message = new();
+    private readonly ValueDiff _diff = new();
     private readonly Option<bool> _yes = new("--yes", "-y") { Description = "With --prefix: do not ask." };
 
     public RollbackCommand(SharedOptions shared)
@@ -26,10 +31,11 @@ internal sealed class RollbackCommand : ClusterCommand
             shared,
             "diststore rollback flags/checkout",
             "diststore rollback flags/checkout --to 3-1042",
-            "diststore rollback --prefix config/shop/ --to 10m"
+            "diststore rollback --prefix config/shop/",
+            "diststore rollback --prefix config/shop/ --to 10m --dry-run"
         )
     {
-        AddParameters(_keys.Key, _keys.Prefix, _to, _yes);
+        AddParameters(_keys.Key, _keys.Prefix, _to, _dryRun, _diff, _message, _yes);
     }
 
     /// <inheritdoc/>
@@ -42,24 +48,41 @@ internal sealed class RollbackCommand : ClusterCommand
         (string text, bool isKey) = _keys.Select(parsed);
         string? to = parsed.GetValue(_to);
         bool isTime = to is not null && EntryVersion.ParseOrNull(to)?.Position is null;
-        if (!isKey && !isTime)
+        NoteBody note = _message.NoteOf(parsed);
+        if (isKey && note.Message is not null)
         {
-            throw new UsageException("--prefix needs --to with a time, such as 10m");
+            throw new UsageException("--message needs --prefix, because the rollback of one key is no deployment");
         }
 
-        // The entries are read before their histories. So a change in between fails a condition.
+        // Deployments, entries and histories are read in this order. So a change in between refuses the write.
+        DeploymentsResponse? deployments = isKey ? null : await Deployments.ReadAsync(client, text, cancellationToken);
+        DeploymentBody[]? undone = isKey || isTime ? null : Deployments.After(deployments!.Deployments, text, to);
         Dictionary<string, DiststoreEntry> current = isKey
             ? (await client.GetSnapshotAsync([text], options: null, cancellationToken))
                 .OfType<DiststoreEntry>()
                 .ToDictionary(static entry => entry.Key)
             : await Difference.ReadAsync(client, text, cancellationToken);
         var past = new PastStates(await _keys.ReadAsync(client, parsed, cancellationToken), current);
-        Dictionary<string, EntryBody?> states = isTime ? past.AtTime(to!) : past.AtVersion(text, to);
-        var difference = new Difference(current, await PastStates.LoadAsync(states, client, cancellationToken));
-        await difference.PrintAsync(Terminal, OutputOf(parsed));
+        Dictionary<string, EntryBody?> states = undone switch
+        {
+            null => isTime ? past.AtTime(to!) : past.AtVersion(text, to),
+            [] => [],
+            _ => past.BeforeDeployments(undone, Terminal),
+        };
+        var difference = new Difference(
+            current,
+            await PastStates.LoadAsync(states, client, cancellationToken),
+            deployments?.MaxValueBytes ?? int.MaxValue
+        );
+        await difference.PrintAsync(Terminal, OutputOf(parsed), _diff.IsShown(parsed, Terminal));
         if (isTime && difference.Count == 0)
         {
             Terminal.Report("a change at that very time stays; to undo it, give an earlier time");
+        }
+
+        if (parsed.GetValue(_dryRun))
+        {
+            return difference.Count > 0 ? ExitCode.Negative : ExitCode.Success;
         }
 
         if (!isKey && difference.Count > 0 && !parsed.GetValue(_yes))
@@ -72,7 +95,8 @@ internal sealed class RollbackCommand : ClusterCommand
             }
         }
 
-        await difference.WriteAsync(client, cancellationToken);
+        note = new NoteBody(note.Message, Subject: to is null ? $"rollback of {undone?[0].Id}" : $"rollback to {to}");
+        await difference.WriteAsync(client, isKey ? null : new(text, deployments!.After, note), cancellationToken);
         return ExitCode.Success;
     }
 }

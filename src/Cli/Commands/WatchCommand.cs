@@ -28,6 +28,7 @@ internal sealed class WatchCommand : ClusterCommand
         Description = "Exit after the current changes. Requires --since.",
     };
     private readonly Option<bool> _values = new("--values") { Description = "Include the values." };
+    private readonly MaxStaleOption _maxStale = new();
     private readonly Argument<string[]> _command = new("command")
     {
         Description =
@@ -48,7 +49,7 @@ internal sealed class WatchCommand : ClusterCommand
             "diststore watch --prefix config/nginx/ -- ./reload"
         )
     {
-        AddParameters(_prefix, _key, _since, _once, _values, _command);
+        AddParameters(_prefix, _key, _since, _once, _values, _maxStale, _command);
     }
 
     /// <inheritdoc/>
@@ -74,25 +75,24 @@ internal sealed class WatchCommand : ClusterCommand
             );
         }
 
+        TimeSpan? maxStale = _maxStale.TimeOf(parsed);
+        if (maxStale is not null && command is [])
+        {
+            throw new UsageException("--max-stale needs a command, because there are no changes in an outage");
+        }
+
         var watch = new WatchOptions
         {
             Prefix = parsed.GetValue(_prefix),
             Key = parsed.GetValue(_key),
-            IncludeValues = parsed.GetValue(_values),
+            IncludeValues = parsed.GetValue(_values) || command is not [],
             Live = !isOnce,
         };
         try
         {
             if (command is not [])
             {
-                await new StateRunner(Terminal, command).FollowAsync(
-                    client,
-                    watch with
-                    {
-                        IncludeValues = true,
-                    },
-                    cancellationToken
-                );
+                await new StateRunner(Terminal, command, watch, maxStale).RunAsync(client, cancellationToken);
             }
 
             if (!isOnce)

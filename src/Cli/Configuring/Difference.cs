@@ -7,17 +7,20 @@ namespace Diststore.Cli.Configuring;
 /// <summary>The writes that give some keys their wanted states, for <c>apply</c> and <c>rollback</c>.</summary>
 internal sealed class Difference
 {
-    // The default of Limits:MaxValueBytes, which holds for all values of a transaction together.
+    // With its keys and in Base64, a transaction of this size fits into a request.
     private const int MaxTransactionBytes = 4 << 20;
-
-    // A changed value is shown from this many bytes before its first difference.
-    private const int ContextBytes = 20;
 
     private readonly List<List<KeyChange>> _transactions = [];
 
     /// <param name="current">The entries that exist.</param>
     /// <param name="wanted">The wanted state of each key that may change; null to delete it.</param>
-    public Difference(Dictionary<string, DiststoreEntry> current, Dictionary<string, FileEntry?> wanted)
+    /// <param name="maxValueBytes">The server's limit for all values of a transaction together.</param>
+    /// <exception cref="UsageException">The server would refuse a change.</exception>
+    public Difference(
+        Dictionary<string, DiststoreEntry> current,
+        Dictionary<string, FileEntry?> wanted,
+        int maxValueBytes = int.MaxValue
+    )
     {
         long bytes = 0;
         IEnumerable<KeyChange> changes = wanted
@@ -26,11 +29,20 @@ internal sealed class Difference
             .OrderBy(static change => change.Key, StringComparer.Ordinal);
         foreach (KeyChange change in changes)
         {
+            Keys.Check(change.Key);
+            if (change.Wanted?.Value.Length > maxValueBytes)
+            {
+                throw new UsageException(
+                    $"nothing was changed: the value of {EscapedText.Of(change.Key)} has {change.Wanted.Value.Length} "
+                        + $"bytes, and the server takes {maxValueBytes} (Limits:MaxValueBytes)"
+                );
+            }
+
             long size = change.Key.Length + (change.Wanted?.Value.Length ?? 0);
             bytes += size;
             if (
                 _transactions is [] or [.., { Count: DiststoreTransaction.MaxOperations }]
-                || bytes > MaxTransactionBytes
+                || bytes > Math.Min(MaxTransactionBytes, maxValueBytes)
             )
             {
                 _transactions.Add([]);
@@ -42,10 +54,12 @@ internal sealed class Difference
     }
 
     /// <summary>The number of keys that differ.</summary>
-    public int Count => _transactions.Sum(static changes => changes.Count);
+    public int Count => Changes.Count();
 
     /// <summary>True if the writes do not fit into one transaction.</summary>
     public bool IsSplit => _transactions.Count > 1;
+
+    private IEnumerable<KeyChange> Changes => _transactions.SelectMany(static changes => changes);
 
     /// <summary>Reads the entries with a prefix from the primary.</summary>
     public static ValueTask<Dictionary<string, DiststoreEntry>> ReadAsync(
@@ -58,12 +72,18 @@ internal sealed class Difference
             .Where(entry => KeySelection.Of(prefix).Includes(entry.Key))
             .ToDictionaryAsync(static entry => entry.Key, cancellationToken: cancellationToken);
 
-    /// <summary>Prints a line for each key that differs.</summary>
-    public async Task PrintAsync(Terminal terminal, OutputKind output)
+    /// <summary>Prints a line for each key that differs, or with <paramref name="showsValues"/> its diff.</summary>
+    public async Task PrintAsync(Terminal terminal, OutputKind output, bool showsValues)
     {
-        foreach (KeyChange change in _transactions.SelectMany(static changes => changes))
+        foreach (KeyChange change in Changes)
         {
-            await terminal.Text.WriteLineAsync(output == OutputKind.Json ? change.ToJson() : change.ToLine());
+            string text = (output, showsValues) switch
+            {
+                (OutputKind.Json, _) => change.ToJson(showsValues),
+                (_, true) => change.ToDiff(),
+                _ => change.ToLine(),
+            };
+            await terminal.Text.WriteLineAsync(text);
         }
 
         await terminal.Text.FlushAsync();
@@ -73,9 +93,30 @@ internal sealed class Difference
         }
     }
 
+    /// <summary>Names the changes that no rollback could undo.</summary>
+    public void ReportFinalChanges(Terminal terminal, string[] historyPrefixes)
+    {
+        foreach (
+            var group in Changes.GroupBy(change => change.FindWhyFinal(historyPrefixes), static change => change.Key)
+        )
+        {
+            if (group.Key is { } reason)
+            {
+                terminal.Report($"these changes cannot be undone, because {reason}: {EscapedText.OfSome([.. group])}");
+            }
+        }
+    }
+
     /// <summary>Writes the difference, if each of its keys still has the version that was read.</summary>
+    /// <param name="client">The cluster.</param>
+    /// <param name="deployment">The first part of the deployment; null for changes by hand.</param>
+    /// <param name="cancellationToken">Cancels the writes.</param>
     /// <exception cref="CommandFailedException">A key has changed, or only some transactions were done.</exception>
-    public async Task WriteAsync(DiststoreClient client, CancellationToken cancellationToken)
+    public async Task WriteAsync(
+        DiststoreClient client,
+        DeploymentPartBody? deployment,
+        CancellationToken cancellationToken
+    )
     {
         int written = 0;
         try
@@ -84,89 +125,37 @@ internal sealed class Difference
             {
                 var transaction = new DiststoreTransaction();
                 changes.ForEach(change => change.AddTo(transaction));
+                transaction.Deployment = deployment is null
+                    ? null
+                    : deployment with
+                    {
+                        More = changes != _transactions[^1],
+                    };
                 TransactionResult result = await client.TransactAsync(transaction, options: null, cancellationToken);
-                if (result.FailedConditions is [int first, ..])
+                if (result.Status != TransactionStatus.Committed)
                 {
-                    string key = EscapedText.Of(changes[first].Key);
+                    string cause = result.FailedConditions is [int first, ..]
+                        ? $"{EscapedText.Of(changes[first].Key)} has changed meanwhile"
+                        : "another deployment of these keys has written meanwhile";
                     throw new CommandFailedException(
                         ExitCode.Negative,
-                        $"{key} has changed meanwhile, so its transaction was not done"
+                        written == 0 ? $"nothing was changed: {cause}" : cause
                     );
                 }
 
                 written += changes.Count;
+                deployment = deployment is null
+                    ? null
+                    : deployment with
+                    {
+                        Id = deployment.Id ?? $"{result.Results[0].Version}",
+                        After = $"{result.Results[^1].Version}",
+                    };
             }
         }
         catch (Exception e) when (written > 0 && Failures.Of(e) is { } failure)
         {
             throw Failures.Incomplete(failure, $"the first {written} keys were written; repeat the command", e);
-        }
-    }
-
-    private sealed record KeyChange(string Key, DiststoreEntry? Current, FileEntry? Wanted)
-    {
-        public bool Differs =>
-            (Current is null) != (Wanted is null)
-            || Current?.ContentType != Wanted?.ContentType
-            || Current?.Info.ExpiresAt?.ToUnixTimeMilliseconds() != Wanted?.ExpiresAt?.ToUnixTimeMilliseconds()
-            || !Old.SequenceEqual(Wanted?.Value);
-
-        // A collection has no value to show.
-        private ReadOnlySpan<byte> Old =>
-            Current is null || CollectionInfo.Of(Current.Info) is not null ? [] : Current.Value.Span;
-
-        public void AddTo(DiststoreTransaction transaction)
-        {
-            if (Current?.Version is { } version)
-            {
-                transaction.IfVersion(Key, version);
-            }
-            else
-            {
-                transaction.IfAbsent(Key);
-            }
-
-            if (Wanted is null)
-            {
-                transaction.Delete(Key);
-            }
-            else
-            {
-                transaction.Put(Key, Wanted.Value, Wanted.ContentType, Wanted.Expiry);
-            }
-        }
-
-        public string ToLine()
-        {
-            string key = EscapedText.Of(Key);
-            if (Current is null || Wanted is null)
-            {
-                return Current is null ? $"+ {key}  {Show(Wanted!.Value, 0)}" : $"- {key}  {Show(Old, 0)}";
-            }
-
-            int same = Old.CommonPrefixLength(Wanted.Value);
-            string line = $"~ {key}  {Show(Old, same)} -> {Show(Wanted.Value, same)}";
-            return Current.ContentType == Wanted.ContentType
-                ? line
-                : $"{line}  ({Current.ContentType} -> {Wanted.ContentType})";
-        }
-
-        public string ToJson() =>
-            EntryJson.Line(json =>
-            {
-                json.WriteString("key", Key);
-                json.WriteString("kind", Wanted is null ? "delete" : "put");
-                json.WriteString("formerVersion", Current?.Version?.ToString());
-            });
-
-        private static string Show(ReadOnlySpan<byte> value, int sameBytes)
-        {
-            int start = sameBytes < 2 * ContextBytes ? 0 : sameBytes - ContextBytes;
-
-            // Skips the rest of a character of UTF-8.
-            ReadOnlySpan<byte> shown = value[start..];
-            shown = start == 0 ? shown : shown[Math.Max(0, shown.IndexOfAnyExceptInRange((byte)0x80, (byte)0xBF))..];
-            return (start == 0 ? "" : "…") + EscapedText.Of(shown, EscapedText.ShownCharacters);
         }
     }
 }

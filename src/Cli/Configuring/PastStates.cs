@@ -16,7 +16,6 @@ namespace Diststore.Cli.Configuring;
 internal sealed class PastStates(HistoryResponse history, Dictionary<string, DiststoreEntry> current)
 {
     private const int MaxKeyBytes = 8000; // a longer key has no history
-    private const int MaxKeysNamed = 20;
 
     private static readonly TimeSpan MaxTimeAhead = TimeSpan.FromSeconds(2);
 
@@ -24,47 +23,55 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
     public Dictionary<string, EntryBody?> AtTime(string text)
     {
         DateTimeOffset time = ParseTime(text);
-        DateTimeOffset since = history.CompleteSince ?? throw Refusal(HistoryOptions.NotCovered);
-        if (since > time)
-        {
-            string cause =
-                since == history.TimeJumpedAt
-                    ? ", when the cluster's time was corrected; use 'rollback KEY --to VERSION' for earlier states"
-                    : "";
-            throw Refusal($"the history of these keys reaches back only to {Rfc3339.Format(since)}{cause}");
-        }
+        return Before(
+            key => key.Records.LastOrDefault(record => record.Time > time),
+            time,
+            key => key.CompleteSince > time
+        );
+    }
 
-        // The primary records a jump of its time within a second or two.
-        if (history.Keys.Exists(key => key.Records.Any(record => record.Time > history.Now + MaxTimeAhead)))
-        {
-            throw Refusal("some changes have a time in the future, because a clock was corrected just now; try again");
-        }
-
-        Dictionary<string, EntryBody?> states = [];
-        List<string> unknown = [.. current.Keys.Where(static key => Encoding.UTF8.GetByteCount(key) > MaxKeyBytes)];
+    /// <summary>
+    /// Returns the states before some deployments, of the keys that these have changed. Refuses if another write has
+    /// changed such a key since. Reports the other keys that have changed since, and stay.
+    /// </summary>
+    public Dictionary<string, EntryBody?> BeforeDeployments(DeploymentBody[] undone, Terminal terminal)
+    {
+        HashSet<string?> ids = [.. undone.Select(static deployment => deployment.Id)];
+        DeploymentBody first = undone[^1];
+        List<string> conflicts = [];
+        List<string> others = [];
         foreach (KeyHistoryBody key in history.Keys)
         {
-            RecordBody? next = key.Records.LastOrDefault(record => record.Time > time);
-            bool lacksValue = next?.Former is { Kept: false } former && !HasExpired(former);
-            if (lacksValue && key.ValuesHidden)
+            int oldest = Array.FindLastIndex(key.Records, record => ids.Contains(record.Deployment));
+            if (key.Records.Take(oldest).Any(record => !ids.Contains(record.Deployment)))
             {
-                throw Forbidden(key.Key);
+                conflicts.Add(key.Key);
             }
-
-            if (lacksValue || key.CompleteSince > time)
+            else if (oldest < 0 && key.Records is [var last, ..] && SequenceOf(last.Version) > SequenceOf(first.Id))
             {
-                unknown.Add(key.Key);
-            }
-            else if (next is not null)
-            {
-                states[key.Key] = StateOf(next.Former);
+                others.Add(key.Key);
             }
         }
 
-        string names = string.Join(", ", unknown.Take(MaxKeysNamed).Select(EscapedText.Of));
-        return unknown is []
-            ? states
-            : throw Refusal($"the history does not have that state of {unknown.Count} keys: {names}");
+        if (conflicts is not [])
+        {
+            throw Refusal(
+                $"these keys were changed by hand since, which only --to with a time overwrites: {EscapedText.OfSome(conflicts)}"
+            );
+        }
+
+        // A key whose history is complete only from the deployment's own time on may have lost its record.
+        Dictionary<string, EntryBody?> states = Before(
+            key => key.Records.LastOrDefault(record => ids.Contains(record.Deployment)),
+            first.Time,
+            key => key.CompleteSince >= first.Time && key.CompleteSince > history.CompleteSince
+        );
+        if (others is not [])
+        {
+            terminal.Report($"these keys were changed by other writes since, and stay: {EscapedText.OfSome(others)}");
+        }
+
+        return states;
     }
 
     /// <summary>Returns the state of a key at a version, or before its last change.</summary>
@@ -124,14 +131,66 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
         return entries;
     }
 
-    private static CommandFailedException Refusal(string reason) =>
+    public static CommandFailedException Refusal(string reason) =>
         new(ExitCode.Negative, $"nothing was changed: {reason}");
+
+    private static long SequenceOf(string version) => EntryVersion.Parse(version).Position!.Value.Sequence;
 
     private static CommandFailedException Forbidden(string key) =>
         new(
             ExitCode.Refused,
             $"nothing was changed: a rollback and former values need the right to write {EscapedText.Of(key)}"
         );
+
+    // Returns the state before each key's record, which is null for a key that stays.
+    private Dictionary<string, EntryBody?> Before(
+        Func<KeyHistoryBody, RecordBody?> findRecord,
+        DateTimeOffset time,
+        Func<KeyHistoryBody, bool> hasGap
+    )
+    {
+        DateTimeOffset since = history.CompleteSince ?? throw Refusal(HistoryOptions.NotCovered);
+        if (since > time)
+        {
+            string cause =
+                since == history.TimeJumpedAt
+                    ? ", when the cluster's time was corrected; use 'rollback KEY --to VERSION' for earlier states"
+                    : "";
+            throw Refusal($"the history of these keys reaches back only to {Rfc3339.Format(since)}{cause}");
+        }
+
+        // The primary records a jump of its time within a second or two.
+        if (history.Keys.Exists(key => key.Records.Any(record => record.Time > history.Now + MaxTimeAhead)))
+        {
+            throw Refusal("some changes have a time in the future, because a clock was corrected just now; try again");
+        }
+
+        Dictionary<string, EntryBody?> states = [];
+        List<string> unknown = [.. current.Keys.Where(static key => Encoding.UTF8.GetByteCount(key) > MaxKeyBytes)];
+        foreach (KeyHistoryBody key in history.Keys)
+        {
+            RecordBody? next = findRecord(key);
+            bool lacksValue = next?.Former is { Kept: false } former && !HasExpired(former);
+            if (lacksValue && key.ValuesHidden)
+            {
+                throw Forbidden(key.Key);
+            }
+
+            if (lacksValue || hasGap(key))
+            {
+                unknown.Add(key.Key);
+            }
+            else if (next is not null)
+            {
+                states[key.Key] = StateOf(next.Former);
+            }
+        }
+
+        string names = EscapedText.OfSome(unknown);
+        return unknown is []
+            ? states
+            : throw Refusal($"the history does not have that state of {unknown.Count} keys: {names}");
+    }
 
     private bool HasExpired(EntryBody former) => former.ExpiresAt <= history.Now;
 

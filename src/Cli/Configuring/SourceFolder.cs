@@ -1,4 +1,6 @@
 using System.Text;
+using System.Text.Encodings.Web;
+using System.Text.Json;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
@@ -6,54 +8,116 @@ using Diststore.Core.Formats;
 
 namespace Diststore.Cli.Configuring;
 
-/// <summary>Reads a folder as entries: a file's path is its key.</summary>
-internal static class SourceFolder
+/// <summary>A folder as entries: a file's path is its key.</summary>
+internal sealed class SourceFolder
 {
     private const string JsonEnding = ".json";
-    private const int MaxDepth = 32; // ends a loop of symbolic links
+    private const int MaxDepth = 32; // ends a loop of links to folders
+    private const int MaxLinks = 40; // in one path, as on Linux
 
-    /// <summary>Returns the entries by their keys.</summary>
+    private readonly string _prefix;
+    private readonly string _top; // no link may leave this folder
+    private readonly List<string> _emptyPrefixes = [];
+
     /// <exception cref="UsageException">A file cannot be stored. The message names it.</exception>
-    public static Dictionary<string, FileEntry?> Read(string folder, string prefix)
+    public SourceFolder(string folder, string prefix)
     {
-        if (!Directory.Exists(folder))
+        Require(Directory.Exists(folder), folder, "is not a folder");
+        _prefix = prefix;
+        RealPath = Resolve(Path.Combine(Environment.CurrentDirectory, folder));
+        _top = Checkout.FindTop(RealPath) ?? RealPath;
+        AddFolder(folder, RealPath, prefix, depth: 0);
+    }
+
+    /// <summary>The folder's path without links.</summary>
+    public string RealPath { get; }
+
+    /// <summary>The entries by their keys.</summary>
+    public Dictionary<string, FileEntry?> Entries { get; } = [];
+
+    /// <summary>The files and folders whose names begin with a dot.</summary>
+    public List<string> Skipped { get; } = [];
+
+    /// <summary>Returns whether a key lies below a folder without files, such as a submodule that a clone lacks.</summary>
+    public bool IsInEmptyFolder(string key) =>
+        _emptyPrefixes.Exists(prefix => key.StartsWith(prefix, StringComparison.Ordinal));
+
+    /// <summary>Returns whether the file of a key would be skipped.</summary>
+    public bool IsSkipped(string key) => $"/{key[_prefix.Length..]}".Contains("/.", StringComparison.Ordinal);
+
+    // A link's ".." leaves the folder that the path has really reached, so Path.GetFullPath would be wrong.
+    private static string Resolve(string path)
+    {
+        string real = "";
+        var rest = new Stack<string>();
+        Enter(path);
+        for (int links = 0; rest.TryPop(out string? name); )
         {
-            throw new UsageException($"{folder} is not a folder");
+            string next = Path.GetFullPath(Path.Combine(real, name));
+            if (new FileInfo(next).LinkTarget is { } target)
+            {
+                links++;
+                Require(links <= MaxLinks, path, "is in a loop of links");
+                Enter(target);
+            }
+            else
+            {
+                real = next;
+            }
         }
 
-        Dictionary<string, FileEntry?> entries = [];
-        Add(folder, prefix, depth: 0);
-        return entries;
+        return real;
 
-        void Add(string path, string key, int depth)
+        void Enter(string target)
         {
-            if (!Directory.Exists(path))
-            {
-                FileEntry entry = ReadFile(path, key);
-                Require(entries.TryAdd(entry.Key, entry), path, $"has the same key as another file: {entry.Key}");
-                return;
-            }
-
-            Require(depth < MaxDepth, path, "is nested too deeply, or is in a loop of links");
-            foreach (string child in Directory.GetFileSystemEntries(path))
-            {
-                if (Path.GetFileName(child) is [not '.', ..] name)
-                {
-                    Add(child, depth == 0 ? key + name : $"{key}/{name}", depth + 1);
-                }
-            }
+            string root = Path.GetPathRoot(target) ?? "";
+            real = root == "" ? real : root;
+            char[] separators = [Path.DirectorySeparatorChar, Path.AltDirectorySeparatorChar];
+            Array.ForEach(
+                [.. target[root.Length..].Split(separators, StringSplitOptions.RemoveEmptyEntries).Reverse()],
+                rest.Push
+            );
         }
     }
 
-    private static FileEntry ReadFile(string path, string key)
+    private static byte[] ToStrictJson(string text)
     {
-        Require(FileNames.IsRegularOrNew(path), path, "is not a regular file");
+        byte[] json = Encoding.UTF8.GetBytes(text);
+        try
+        {
+            JsonDocument.Parse(json).Dispose();
+            return json;
+        }
+        catch (JsonException)
+        {
+            // It has comments or trailing commas, which .NET allows in settings, and other programs refuse.
+            using JsonDocument lenient = JsonDocument.Parse(json, ConfigurationValues.LenientJson);
+            using var strict = new MemoryStream();
+            var options = new JsonWriterOptions
+            {
+                Indented = true,
+                NewLine = "\n",
+                Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+            };
+            using (var writer = new Utf8JsonWriter(strict, options))
+            {
+                lenient.WriteTo(writer);
+            }
+
+            return [.. strict.ToArray(), (byte)'\n'];
+        }
+    }
+
+    private static FileEntry ReadFile(string path, string real, string key)
+    {
+        Require(File.Exists(real), path, "is a link to nothing");
+        Require(FileNames.IsRegularOrNew(real), path, "is not a regular file");
         const int MaxBytes = ImportPipeline.PutThresholdBytes;
-        Require(new FileInfo(FileNames.FollowLinks(path)).Length <= MaxBytes, path, $"has more than {MaxBytes} bytes");
-        byte[] bytes = File.ReadAllBytes(path);
+        Require(new FileInfo(real).Length <= MaxBytes, path, $"has more than {MaxBytes} bytes");
+        byte[] bytes = File.ReadAllBytes(real);
         if (key.EndsWith(JsonEnding, StringComparison.OrdinalIgnoreCase))
         {
-            byte[] json = Encoding.UTF8.GetBytes(ConfigurationValues.ReadJson(path, bytes));
+            byte[] json = ToStrictJson(ConfigurationValues.ReadJson(path, bytes));
             return new FileEntry(key[..^JsonEnding.Length], json, MediaTypes.Json, ExpiresAt: null);
         }
 
@@ -90,5 +154,48 @@ internal static class SourceFolder
         {
             throw new UsageException($"{path} {otherwise}");
         }
+    }
+
+    // The path is the user's name for the folder.
+    private void AddFolder(string path, string real, string prefix, int depth)
+    {
+        Require(depth < MaxDepth, path, "is nested too deeply, or is in a loop of links");
+        int entriesBefore = Entries.Count;
+        foreach (FileSystemInfo item in new DirectoryInfo(real).GetFileSystemInfos())
+        {
+            string child = Path.Combine(path, item.Name);
+            if (item.Name.StartsWith('.'))
+            {
+                Skipped.Add(child);
+                continue;
+            }
+
+            string target = item.LinkTarget is null ? item.FullName : Follow(child, item.FullName);
+            if (Directory.Exists(target))
+            {
+                AddFolder(child, target, $"{prefix}{item.Name}/", depth + 1);
+                continue;
+            }
+
+            FileEntry entry = ReadFile(child, target, prefix + item.Name);
+            Require(Entries.TryAdd(entry.Key, entry), child, $"has the same key as another file: {entry.Key}");
+        }
+
+        if (Entries.Count == entriesBefore)
+        {
+            _emptyPrefixes.Add(prefix);
+        }
+    }
+
+    // Otherwise a pull request could make the job that deploys it print and store that job's secrets.
+    private string Follow(string path, string link)
+    {
+        string target = Resolve(link);
+        string relative = Path.GetRelativePath(_top, target);
+        bool isInside =
+            !Path.IsPathRooted(relative)
+            && !relative.Split(Path.DirectorySeparatorChar).Any(static name => name is ".." or Checkout.GitName);
+        Require(isInside, path, $"is a link to something outside of {_top}, or in its {Checkout.GitName}");
+        return target;
     }
 }

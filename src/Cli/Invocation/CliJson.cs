@@ -14,6 +14,7 @@ namespace Diststore.Cli.Invocation;
 [JsonSerializable(typeof(ClusterOutput))]
 [JsonSerializable(typeof(ConfigurationChangeResponse))]
 [JsonSerializable(typeof(DeleteOutput))]
+[JsonSerializable(typeof(DeploymentBody))]
 [JsonSerializable(typeof(DoneOutput))]
 [JsonSerializable(typeof(DryRunOutput))]
 [JsonSerializable(typeof(ExportOutput))]

@@ -12,6 +12,15 @@ internal static class EscapedText
     /// <summary>The maximum number of characters of a value in a table.</summary>
     public const int ShownCharacters = 60;
 
+    private const int MaxNamed = 20;
+
+    /// <summary>Lists the first few of some keys or files, for a message.</summary>
+    public static string OfSome(IReadOnlyCollection<string> names)
+    {
+        string first = string.Join(", ", names.Order(StringComparer.Ordinal).Take(MaxNamed).Select(Of));
+        return names.Count > MaxNamed ? $"{first} and {names.Count - MaxNamed} more" : first;
+    }
+
     public static string Of(string text)
     {
         bool needsEscaping = text.Any(static c => char.IsControl(c) || c == '\\');

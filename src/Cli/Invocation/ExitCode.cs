@@ -36,6 +36,12 @@ internal static class ExitCode
     /// <summary><c>lock --no-wait</c> has found another holder (EX_TEMPFAIL).</summary>
     public const int LockHeld = 75;
 
+    /// <summary>The command of <c>lock</c> or <c>watch</c> exists, but cannot be started; as in a shell.</summary>
+    public const int CannotRun = 126;
+
+    /// <summary>That command does not exist.</summary>
+    public const int CommandNotFound = 127;
+
     /// <summary>Interrupted (128 + SIGINT).</summary>
     public const int Interrupted = 130;
 

@@ -30,11 +30,7 @@ internal static class ClusterText
             .. NodeSummary.Of(state).Select(Cells),
             .. state.Gateways.Select(static gateway => Cells(gateway, none: "-")),
         ];
-        int[] widths = [.. columnTitles.Select((_, column) => rows.Max(row => row[column].Length))];
-        return string.Join('\n', SummaryLines(state).Concat(rows.Select(Align)).Concat(WhoHasLines(state)));
-
-        string Align(string[] row) =>
-            string.Join("  ", row.Select((cell, column) => cell.PadRight(widths[column]))).TrimEnd();
+        return string.Join('\n', SummaryLines(state).Concat(Columns.Align(rows)).Concat(WhoHasLines(state)));
     }
 
     /// <summary>Returns tab-separated lines with the columns that docs/reference/cli.md lists.</summary>

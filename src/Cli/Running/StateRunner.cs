@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
@@ -8,38 +7,37 @@ using Diststore.Client;
 namespace Diststore.Cli.Running;
 
 /// <summary>Runs a command with the state of some keys: at the start, and after each burst of changes.</summary>
-internal sealed class StateRunner(Terminal terminal, string[] command)
+/// <param name="terminal">Gets the reports.</param>
+/// <param name="command">The command.</param>
+/// <param name="watch">Selects the keys.</param>
+/// <param name="maxStale">If the cluster has no primary at the start, the first state may be this old.</param>
+internal sealed class StateRunner(Terminal terminal, string[] command, WatchOptions watch, TimeSpan? maxStale)
 {
-    private bool _hasRun;
+    // A copy is only the second choice, because its pages may show a part of a transaction.
+    private static readonly TimeSpan PrimaryWait = TimeSpan.FromSeconds(2);
 
-    /// <summary>Runs until it is canceled. After the first run, it waits through an outage of any length.</summary>
-    public async Task FollowAsync(DiststoreClient client, WatchOptions watch, CancellationToken cancellationToken)
+    // A node drops its copy when a key changes, and a start in a later outage needs one.
+    private static readonly TimeSpan CopyInterval = TimeSpan.FromSeconds(5);
+
+    private readonly RepeatedCommand _command = new(terminal, command);
+    private readonly KeySelection _selection = KeySelection.Of(watch.Prefix ?? "");
+    private readonly Lock _lock = new();
+    private bool _hasState; // Guarded by _lock.
+
+    /// <summary>Runs until it is canceled. After the first state, it waits through an outage of any length.</summary>
+    public async Task RunAsync(DiststoreClient client, CancellationToken cancellationToken)
     {
-        var selection = KeySelection.Of(watch.Prefix ?? "");
-        while (true)
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        List<Task> loops = [_command.RunAsync(stop.Token), FollowAsync(client, stop.Token)];
+        if (maxStale is not null)
         {
-            try
-            {
-                await KeyStates.FollowAsync(client, watch, TimeProvider.System, RunAsync, cancellationToken);
-            }
-            catch (DiststoreUnavailableException e) when (_hasRun)
-            {
-                terminal.Report(Failures.MessageOf(e));
-            }
+            loops.Add(ReadCopiesAsync(client, stop.Token));
         }
 
-        async Task RunAsync(IEnumerable<DiststoreEntry> entries)
-        {
-            string state = EntryJson.Line(json =>
-            {
-                foreach (DiststoreEntry entry in entries.Where(entry => selection.Includes(entry.Key)))
-                {
-                    json.WritePropertyName(entry.Key);
-                    WriteValue(json, entry);
-                }
-            });
-            await RunOnceAsync(state, cancellationToken);
-        }
+        Task first = await Task.WhenAny(loops);
+        await stop.CancelAsync();
+        await Task.WhenAll(loops).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await first;
     }
 
     private static void WriteValue(Utf8JsonWriter json, DiststoreEntry entry)
@@ -60,28 +58,80 @@ internal sealed class StateRunner(Terminal terminal, string[] command)
         }
     }
 
-    // The command is no process group of its own, because it may start a server that must outlive it.
-    private async Task RunOnceAsync(string state, CancellationToken cancellationToken)
+    private async Task FollowAsync(DiststoreClient client, CancellationToken cancellationToken)
     {
-        using Process process = ProcessGroup.Start(new(command[0], command[1..]) { RedirectStandardInput = true });
-        await using CancellationTokenRegistration stop = cancellationToken.Register(() =>
-            process.Kill(entireProcessTree: true)
-        );
-        try
+        while (true)
         {
-            await using Stream input = process.StandardInput.BaseStream;
-            await input.WriteAsync(Encoding.UTF8.GetBytes(state + '\n'), cancellationToken);
-        }
-        catch (IOException)
-        {
-            // The command has closed its input, because it does not need the state.
-        }
-
-        await process.WaitForExitAsync(cancellationToken);
-        _hasRun = true;
-        if (process.ExitCode != 0)
-        {
-            terminal.Report($"{command[0]} exited with code {process.ExitCode}; it runs again after the next change");
+            try
+            {
+                await KeyStates.FollowAsync(client, watch, TimeProvider.System, PublishAsync, cancellationToken);
+            }
+            catch (DiststoreUnavailableException e) when (Volatile.Read(ref _hasState) || maxStale is not null)
+            {
+                terminal.Report(Failures.MessageOf(e));
+            }
         }
     }
+
+    private async Task ReadCopiesAsync(DiststoreClient client, CancellationToken cancellationToken)
+    {
+        for (TimeSpan pause = PrimaryWait; ; pause = CopyInterval)
+        {
+            await Task.Delay(pause, cancellationToken);
+            try
+            {
+                Offer(await ReadCopyAsync(client, cancellationToken), isCopy: true);
+            }
+            catch (DiststoreUnavailableException) when (Volatile.Read(ref _hasState))
+            {
+                // FollowAsync reports the outage.
+            }
+        }
+    }
+
+    private async Task<IEnumerable<DiststoreEntry>> ReadCopyAsync(
+        DiststoreClient client,
+        CancellationToken cancellationToken
+    )
+    {
+        if (watch.Key is { } key)
+        {
+            return await client.GetAsync(key, new ReadOptions { MaxStale = maxStale }, cancellationToken) is { } entry
+                ? [entry]
+                : [];
+        }
+
+        List<DiststoreEntry> entries = await client
+            .ListEntriesAsync(_selection.Prefix, new ListOptions { MaxStale = maxStale }, cancellationToken)
+            .ToListAsync(cancellationToken);
+        return entries.OrderBy(static entry => entry.Key, StringComparer.Ordinal);
+    }
+
+    private Task PublishAsync(IEnumerable<DiststoreEntry> entries)
+    {
+        Offer(entries, isCopy: false);
+        return Task.CompletedTask;
+    }
+
+    private void Offer(IEnumerable<DiststoreEntry> entries, bool isCopy)
+    {
+        lock (_lock)
+        {
+            if (!isCopy || !_hasState)
+            {
+                _hasState = true;
+                _command.Offer(Encoding.UTF8.GetBytes(StateOf(entries) + '\n'));
+            }
+        }
+    }
+
+    private string StateOf(IEnumerable<DiststoreEntry> entries) =>
+        EntryJson.Line(json =>
+        {
+            foreach (DiststoreEntry entry in entries.Where(entry => _selection.Includes(entry.Key)))
+            {
+                json.WritePropertyName(entry.Key);
+                WriteValue(json, entry);
+            }
+        });
 }

@@ -6,16 +6,21 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Transfer;
 
-/// <summary>Converts the file of <c>consul kv export</c>, a JSON array, to the lines of an export.</summary>
+/// <summary>Converts the JSON array of <c>consul kv export</c>, or of <c>/v1/kv/?recurse</c>, to the lines of an export.</summary>
 internal static class ConsulExport
 {
     /// <summary>Returns a line for each entry. It is blank for the marker of a folder. Flags are left out.</summary>
     /// <exception cref="UsageException">The file is no such array.</exception>
-    public static Queue<byte[]> ToLines(Stream file)
+    public static Queue<byte[]> ToLines(Stream file, Action<string> warn)
     {
         try
         {
-            return new(JsonNode.Parse(file)!.AsArray().Select(ToLine));
+            ConsulEntry[] entries =
+            [
+                .. JsonNode.Parse(file, new() { PropertyNameCaseInsensitive = true })!.AsArray().Select(Read),
+            ];
+            Check([.. entries.Where(static entry => !entry.IsFolder)], warn);
+            return new(entries.Select(ToLine));
         }
         catch (Exception e)
             when (e is JsonException or InvalidOperationException or FormatException or ArgumentException)
@@ -24,17 +29,59 @@ internal static class ConsulExport
         }
     }
 
-    private static byte[] ToLine(JsonNode? entry)
+    private static ConsulEntry Read(JsonNode? entry)
     {
         // An array of other entries, such as an export in brackets, must not empty its keys.
-        if (entry is not JsonObject members || !members.ContainsKey("flags") || !members.ContainsKey("value"))
+        if (entry is not JsonObject members || !members.ContainsKey("value") || members.ContainsKey("contentType"))
         {
-            throw new FormatException("each entry needs the members key, flags and value");
+            throw new FormatException("each entry needs the members key and value, and has no contentType");
         }
 
-        string? key = (string?)entry["key"];
-        byte[] value = Convert.FromBase64String((string?)entry["value"] ?? "");
-        if (key is [.., '/'] && value is [])
+        return new(
+            (string?)entry["key"],
+            Convert.FromBase64String((string?)entry["value"] ?? ""),
+            $"{NameOf(entry["partition"])}/{NameOf(entry["namespace"])}"
+        );
+
+        static string NameOf(JsonNode? name) => (string?)name is { Length: > 0 } text ? text : "default";
+    }
+
+    private static void Check(ConsulEntry[] entries, Action<string> warn)
+    {
+        string[] shared =
+        [
+            .. entries
+                .GroupBy(static entry => entry.Key ?? "", static entry => entry.Space)
+                .Where(static spaces => spaces.Distinct().Count() > 1)
+                .Select(static spaces => spaces.Key),
+        ];
+        if (shared is not [])
+        {
+            throw new UsageException(
+                $"these keys are in several namespaces or partitions: {EscapedText.OfSome(shared)}; "
+                    + "give the keys of each its own prefix"
+            );
+        }
+
+        string[] reserved =
+        [
+            .. entries
+                .Select(static entry => entry.Key ?? "")
+                .Where(static key => key.StartsWith(DatabaseOption.Reserved, StringComparison.Ordinal)),
+        ];
+        if (reserved is not [])
+        {
+            warn(
+                $"{DatabaseOption.Reserved} has the Redis databases 1 to 15, so a FLUSHDB can delete these keys; "
+                    + $"give them another prefix: {EscapedText.OfSome(reserved)}"
+            );
+        }
+    }
+
+    private static byte[] ToLine(ConsulEntry entry)
+    {
+        (string? key, byte[] value, _) = entry;
+        if (entry.IsFolder)
         {
             return [];
         }
@@ -59,5 +106,11 @@ internal static class ConsulExport
         {
             return false; // such as a template
         }
+    }
+
+    // Space names the partition and the namespace.
+    private sealed record ConsulEntry(string? Key, byte[] Value, string Space)
+    {
+        public bool IsFolder => Key is [.., '/'] && Value is [];
     }
 }

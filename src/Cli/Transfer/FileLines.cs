@@ -6,7 +6,7 @@ using Diststore.Core.Formats;
 namespace Diststore.Cli.Transfer;
 
 /// <summary>Reads the lines of an export. In an export of Consul, each entry counts as a line.</summary>
-internal sealed class FileLines(Stream stream)
+internal sealed class FileLines(Stream stream, Action<string> warn)
 {
     private readonly StreamReader _text = TextBytes.Open(new BufferedStream(stream, 256 * 1024));
     private readonly Encoder _utf8 = Encoding.UTF8.GetEncoder();
@@ -15,6 +15,7 @@ internal sealed class FileLines(Stream stream)
 
     private Memory<char> _unread; // a part of _buffer
     private Queue<byte[]>? _consulLines;
+    private bool _hasContent; // a line that is not blank was read
 
     /// <summary>The number of the line that was returned last. The first line has number 1.</summary>
     public long LineNumber { get; private set; }
@@ -39,9 +40,10 @@ internal sealed class FileLines(Stream stream)
             }
 
             LineNumber++;
-            return LineNumber == 1 && line.Span.StartsWith((byte)'[')
-                ? await ReadConsulAsync(line, cancellationToken)
-                : line;
+            ReadOnlySpan<byte> content = line.Span.TrimStart(" \t\r"u8);
+            bool isArray = !_hasContent && content.StartsWith((byte)'[');
+            _hasContent |= !content.IsEmpty;
+            return isArray ? await ReadConsulAsync(line, cancellationToken) : line;
         }
         catch (DecoderFallbackException)
         {
@@ -91,7 +93,7 @@ internal sealed class FileLines(Stream stream)
         }
 
         file.Position = 0;
-        _consulLines = ConsulExport.ToLines(file);
+        _consulLines = ConsulExport.ToLines(file, warn);
         LineNumber = 0;
         return await ReadAsync(cancellationToken);
     }

@@ -28,7 +28,11 @@ internal sealed record ReadRequest(string[] Keys);
 // the response, or null if all entries fit.
 internal sealed record ReadResponse(EntryBody?[] Entries, long? Next = null);
 
-internal sealed record TransactionRequest(List<ConditionBody> Conditions, List<OperationBody> Operations);
+internal sealed record TransactionRequest(
+    List<ConditionBody> Conditions,
+    List<OperationBody> Operations,
+    DeploymentPartBody? Deployment = null
+);
 
 internal sealed record ConditionBody(
     string Key,
@@ -146,7 +150,42 @@ internal sealed record RecordBody(
     string? Token,
     string Version,
     bool Deleted,
-    EntryBody? Former = null
+    EntryBody? Former = null,
+    string? Deployment = null
+);
+
+// The newest deployment comes first.
+internal sealed record DeploymentsResponse(
+    DeploymentBody[] Deployments,
+    string[] HistoryPrefixes,
+    int MaxValueBytes,
+    string? After = null
+);
+
+internal sealed record DeploymentBody(
+    string Id,
+    string Prefix,
+    DateTimeOffset Time,
+    string? Token,
+    long Changes,
+    bool Complete,
+    NoteBody Note
+);
+
+internal sealed record NoteBody(
+    string? Message = null,
+    string? Commit = null,
+    string? Author = null,
+    string? Subject = null,
+    bool? Uncommitted = null
+);
+
+internal sealed record DeploymentPartBody(
+    string Prefix,
+    string? After,
+    NoteBody Note,
+    string? Id = null,
+    bool More = false
 );
 
 internal sealed record ElementsResponse(string Version, long Length, JsonElement[] Elements);

@@ -22,6 +22,7 @@ namespace Diststore.Client;
 [JsonSerializable(typeof(DatabasesResponse))]
 [JsonSerializable(typeof(TimeResponse))]
 [JsonSerializable(typeof(DeleteResponse))]
+[JsonSerializable(typeof(DeploymentsResponse))]
 [JsonSerializable(typeof(ElementsResponse))]
 [JsonSerializable(typeof(EventsResponse))]
 [JsonSerializable(typeof(HistoryResponse))]

@@ -13,6 +13,13 @@ namespace Diststore.Client;
 /// <param name="report">Gets each invalid entry once, and each entry that stops being JSON.</param>
 internal sealed class ConfigurationValues(string prefix, Action<Exception> report)
 {
+    /// <summary>The syntax of the settings files of .NET.</summary>
+    public static readonly JsonDocumentOptions LenientJson = new()
+    {
+        AllowTrailingCommas = true,
+        CommentHandling = JsonCommentHandling.Skip,
+    };
+
     private Dictionary<string, Converted> _last = [];
 
     /// <summary>The errors of the entries that are invalid now. Thread-safe.</summary>
@@ -36,10 +43,7 @@ internal sealed class ConfigurationValues(string prefix, Action<Exception> repor
         try
         {
             string text = TextBytes.Decode(value, encoding);
-            using JsonDocument json = JsonDocument.Parse(
-                text,
-                new JsonDocumentOptions { AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip }
-            );
+            using JsonDocument json = JsonDocument.Parse(text, LenientJson);
             Add(values ?? [], configKey, json.RootElement);
             return text;
         }

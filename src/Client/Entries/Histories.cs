@@ -37,6 +37,24 @@ internal sealed class Histories(CallRunner runner)
         return history.Keys is [{ Records: [{ Former: { } whole }] }] ? whole : former with { Kept = false };
     }
 
+    /// <summary>Reads the newest deployments that can have changed keys with a prefix.</summary>
+    public Task<DeploymentsResponse> ReadDeploymentsAsync(
+        string prefix,
+        int limit,
+        CancellationToken cancellationToken
+    ) =>
+        runner.RunJsonAsync(
+            new Call(
+                "deployments",
+                HttpMethod.Get,
+                $"/v1/deployments?limit={limit}&prefix={Keys.Escape(prefix)}",
+                RetryCondition.Always
+            ),
+            ApiJson.Default.DeploymentsResponse,
+            static (body, _) => body,
+            cancellationToken
+        );
+
     public Task ForgetAsync(string key, CancellationToken cancellationToken) =>
         runner.RunAsync<bool>(
             new Call("forget_history", HttpMethod.Delete, $"{Path}/{Keys.ToSegment(key)}", RetryCondition.Always),

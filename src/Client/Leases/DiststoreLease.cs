@@ -118,6 +118,19 @@ public class DiststoreLease : IAsyncDisposable
         }
     }
 
+    /// <summary>
+    /// Passes the lease to a holder that never renews it, so that the key stays taken for some time after this lease is
+    /// disposed of. Returns false if the lease has another holder already.
+    /// </summary>
+    internal async Task<bool> LeaveTakenAsync(TimeSpan time)
+    {
+        DiststoreTransaction transaction = new DiststoreTransaction()
+            .IfValue(Key, _value.Bytes)
+            .Put(Key, LeaseValue.Create(time), MediaTypes.Json, Expiry.After(time));
+        TransactionResult result = await _client.TransactAsync(transaction).ConfigureAwait(false);
+        return result.Status == TransactionStatus.Committed;
+    }
+
     private async Task KeepRenewingAsync()
     {
         TimeSpan wait = RenewalInterval;

@@ -32,13 +32,7 @@ internal sealed class LeaseValue
 
         Key = key;
         Term = term;
-        var body = new LeaseBody
-        {
-            Lease = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(RandomBytes)),
-            TermMs = (long)term.TotalMilliseconds,
-            Holder = $"{Environment.MachineName}/{Environment.ProcessId}",
-        };
-        Bytes = JsonSerializer.SerializeToUtf8Bytes(body, ApiJson.Default.LeaseBody);
+        Bytes = Create(term);
     }
 
     public string Key { get; }
@@ -52,6 +46,18 @@ internal sealed class LeaseValue
     /// for another server if the first server does not respond.
     /// </summary>
     public TimeSpan CallTimeout => Term / 3;
+
+    /// <summary>Returns a new value for a term.</summary>
+    public static byte[] Create(TimeSpan term)
+    {
+        var body = new LeaseBody
+        {
+            Lease = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(RandomBytes)),
+            TermMs = (long)term.TotalMilliseconds,
+            Holder = $"{Environment.MachineName}/{Environment.ProcessId}",
+        };
+        return JsonSerializer.SerializeToUtf8Bytes(body, ApiJson.Default.LeaseBody);
+    }
 
     /// <summary>
     /// Returns true if the entry has this value, which means that this contender has written the entry.

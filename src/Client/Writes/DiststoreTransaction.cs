@@ -19,6 +19,9 @@ public sealed class DiststoreTransaction
     private readonly HashSet<string> _conditionKeys = [];
     private readonly HashSet<string> _operationKeys = [];
 
+    /// <summary>Makes this transaction a part of a deployment, for the command-line program.</summary>
+    internal DeploymentPartBody? Deployment { get; set; }
+
     /// <summary>Requires that the key has this version.</summary>
     public DiststoreTransaction IfVersion(string key, EntryVersion version)
     {
@@ -94,7 +97,7 @@ public sealed class DiststoreTransaction
             throw new InvalidOperationException("The transaction must have a condition or an operation.");
         }
 
-        var request = new TransactionRequest(_conditions, _operations);
+        var request = new TransactionRequest(_conditions, _operations, Deployment);
         return JsonSerializer.SerializeToUtf8Bytes(request, ApiJson.Default.TransactionRequest);
     }
 

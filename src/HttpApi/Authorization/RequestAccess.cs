@@ -74,13 +74,20 @@ internal sealed class RequestAccess(KeyRights rights)
     /// </summary>
     public static ApiProblem? ProblemWithDeletion(HttpContext context, string deletedPrefix)
     {
-        if (Of(context) is not { } access)
+        Of(context)?.Keys = [AuditLog.Encode(deletedPrefix) + "*"];
+        return ProblemWithPrefix(context, deletedPrefix, writes: true);
+    }
+
+    /// <summary>Returns the error if the request's access token covers only some keys with a prefix, or null.</summary>
+    public static ApiProblem? ProblemWithPrefix(HttpContext context, string prefix, bool writes)
+    {
+        if (Of(context) is not { } access || access.Rights.For(writes).Contains(prefix))
         {
             return null;
         }
 
-        access.Keys = [AuditLog.Encode(deletedPrefix) + "*"];
-        return access.Rights.Writable.Contains(deletedPrefix) ? null : access.Refusal(writes: true);
+        access.Keys = [AuditLog.Encode(prefix) + "*"];
+        return access.Refusal(writes);
     }
 
     /// <summary>

@@ -4,6 +4,7 @@ import { html, useEffect, useMemo } from './vendor.js';
 import { act, Button } from './actions.js';
 import { ApiError } from './api.js';
 import { pretty, textOf } from './content.js';
+import { DeploymentNote, useDeployments } from './deployments.js';
 import { drafts } from './drafts.js';
 import { isEditable, replace } from './entry.js';
 import { refreshFeed, useFeed } from './feeds.js';
@@ -14,7 +15,8 @@ import { askPrimary, isNew, mayWrite, obstacleTo, Unknown } from './present.js';
 /**
  * @typedef {import('./entry.js').Entry} Entry
  * @typedef {{version: string, contentType: string, size: number, kept: boolean, value?: string}} Former
- * @typedef {{time: string, token: string | null, version: string, deleted: boolean, former: Former | null}} Change
+ * @typedef {{time: string, token: string | null, version: string, deleted: boolean, former: Former | null,
+ *   deployment?: string}} Change
  */
 
 const maxComparedPairs = 1_000_000; // of lines; beyond that, the difference is true but can be longer than needed
@@ -26,11 +28,12 @@ export function History({ place, name, entry }) {
   useEffect(() => {
     refreshFeed(`history ${name}`);
   }, [entry.version]);
-  if (!feed.value?.completeSince && !feed.error) return null;
   const [history] = feed.value?.keys ?? [];
-  const { completeSince } = history ?? feed.value ?? {};
   /** @type {Change[]} */
   const changes = history?.records ?? [];
+  const deployments = useDeployments(changes.some(change => change.deployment) ? name : null, changes[0]?.version);
+  if (!feed.value?.completeSince && !feed.error) return null;
+  const { completeSince } = history ?? feed.value ?? {};
 
   /** @param {Former} former */
   const restore = former => {
@@ -49,7 +52,7 @@ export function History({ place, name, entry }) {
   const obstacle = drafts.has(place) ? 'the editor is open' : obstacleTo('write');
 
   /** @type {(change: Change, index: number) => unknown} */
-  const row = ({ time, token, version, deleted, former }, index) => {
+  const row = ({ time, token, version, deleted, former, deployment }, index) => {
     // A record has only the value that it replaced. The value that it wrote is in the next record, or is the entry.
     const successor = changes[index - 1]?.former;
     let after = successor?.version === version ? textOfFormer(successor) : null;
@@ -58,9 +61,12 @@ export function History({ place, name, entry }) {
     }
     const verb = former ? 'changed' : 'created';
     const what = token === '#expiry' ? 'expired' : `${deleted ? 'deleted' : verb}${token ? ` by ${token}` : ''}`;
+    const origin = deployment ? `, deployment ${deployment}` : '';
+    const note = deployments.find(one => one.id === deployment)?.note;
     return html`
       <li key=${version}>
-        <p><time>${moment(time)}</time> <b>${what}</b> <span class="soft">version ${version}</span></p>
+        <p><time>${moment(time)}</time> <b>${what}</b> <span class="soft">version ${version}${origin}</span></p>
+        ${note && html`<${DeploymentNote} note=${note} />`}
         <${Difference} before=${textOfFormer(former)} after=${deleted ? '' : after} former=${former} />
         ${
           former?.kept &&

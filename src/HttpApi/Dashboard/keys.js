@@ -3,6 +3,7 @@
 import { html, useState } from './vendor.js';
 import { writesDone } from './api.js';
 import { LiveChanges } from './changes.js';
+import { Deployments } from './deployments.js';
 import { drafts, isChanged } from './drafts.js';
 import { NewKey } from './editor.js';
 import { feedOf } from './feeds.js';
@@ -58,6 +59,7 @@ export function KeysPage({ parameters }) {
       </section>
       <div class="column">
         ${details()}
+        ${!isOpen && !match && html`<${Deployments} key=${`deployments ${prefix}`} prefix=${prefix} />`}
         ${isLive && html`<${LiveChanges} key="live" search=${{ prefix, match }} onChange=${list.refresh} />`}
       </div>
     </div>`;

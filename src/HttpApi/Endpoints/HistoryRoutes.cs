@@ -6,12 +6,13 @@ using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Server.Calls;
+using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Endpoints;
 
-/// <summary><c>/v1/history</c>: shows the former states of keys, and forgets them.</summary>
-internal sealed class HistoryRoutes(RedisRoutes queries, WriteSender writes)
+/// <summary><c>/v1/history</c> and <c>/v1/deployments</c>: the former states of keys, and what has changed them.</summary>
+internal sealed class HistoryRoutes(RedisRoutes queries, WriteSender writes, ServerOptions options)
 {
     private const int DefaultLimit = 100;
 
@@ -53,6 +54,29 @@ internal sealed class HistoryRoutes(RedisRoutes queries, WriteSender writes)
                 context,
                 new ReadHistory(prefix, IsKey: false, RequestAccess.WritableOf(context), parameters[1], limit)
             );
+    }
+
+    public Task ShowDeploymentsAsync(HttpContext context, RequestTarget target)
+    {
+        string?[] parameters = [null, null];
+        if (
+            !target.TryGetParameters(["prefix", "limit"], parameters, out string? problem)
+            || !LimitParameter.TryParse(parameters[1], DefaultLimit, ReadHistory.MaxLimit, out int limit, out problem)
+        )
+        {
+            return Problems.WriteBadRequestAsync(context, problem);
+        }
+
+        // A narrowed list would let a rollback undo only the token's own keys.
+        var query = new ReadDeployments(
+            parameters[0] ?? "",
+            RequestAccess.ReadableOf(context),
+            limit,
+            options.MaxValueBytes
+        );
+        return RequestAccess.ProblemWithPrefix(context, query.Prefix, writes: false) is { } denied
+            ? Problems.WriteAsync(context, denied)
+            : queries.RespondAsync(context, query);
     }
 
     public async Task ForgetAsync(HttpContext context, RequestTarget target)

@@ -86,6 +86,7 @@ internal static class Routes
         RouteGroupBuilder reads = api.MapGroup("").RequireAuthorization(RoleNames.Read).AbortedOnRevocation();
         reads.MapMethods("/v1/history", GetOrHead, history.ShowPrefixAsync).WithKeys(KeySource.Handler);
         reads.MapMethods("/v1/history/{**key}", GetOrHead, history.ShowKeyAsync).WithKeys(KeySource.Path);
+        reads.MapMethods("/v1/deployments", GetOrHead, history.ShowDeploymentsAsync).WithKeys(KeySource.Handler);
         api.MapDelete("/v1/history/{**key}", history.ForgetAsync)
             .RequireAuthorization(RoleNames.Admin)
             .WithKeys(KeySource.Path);

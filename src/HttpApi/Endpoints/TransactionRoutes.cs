@@ -58,7 +58,12 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
         }
 
         IEnumerable<string> writtenKeys = transaction.Operations.Select(static operation => operation.Key);
-        return RequestAccess.ProblemWithWrites(context, writtenKeys);
+        return RequestAccess.ProblemWithWrites(context, writtenKeys)
+            ?? (
+                transaction.Deployment is { } part
+                    ? RequestAccess.ProblemWithPrefix(context, part.Prefix, writes: true)
+                    : null
+            );
     }
 
     private static Task RespondAsync(HttpContext context, Write[] operations, WriteResult result)

@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Responses;
 
@@ -9,6 +10,7 @@ internal sealed class TransactionBody
 {
     public ConditionArray Conditions { get; init; } = [];
     public OperationArray Operations { get; init; } = [];
+    public DeploymentBody? Deployment { get; init; }
 
     /// <summary>
     /// Converts a body to a transaction. Returns the error, or null. The decoded values are shorter than the body, so
@@ -35,12 +37,31 @@ internal sealed class TransactionBody
             return ApiProblem.BadRequest("the body: it has neither conditions nor operations");
         }
 
+        DeploymentPart? part = request.Deployment?.ToPart();
+        if (part?.FindError(request.Operations.Select(static operation => operation.Key!)) is { } problem)
+        {
+            return ApiProblem.BadRequest($"deployment: {problem}");
+        }
+
         transaction = new Transaction(
             [.. request.Operations.Select(static operation => operation.ToWrite())],
-            [.. request.Conditions.Select(static condition => condition.ToKeyCondition())]
+            [.. request.Conditions.Select(static condition => condition.ToKeyCondition())],
+            Deployment: part
         );
         return null;
     }
+}
+
+/// <summary>The <see cref="DeploymentPart"/> of a transaction.</summary>
+internal sealed class DeploymentBody
+{
+    public required string Prefix { get; init; }
+    public LogPosition After { get; init; }
+    public LogPosition? Id { get; init; }
+    public bool More { get; init; }
+    public DeploymentNote Note { get; init; } = new();
+
+    public DeploymentPart ToPart() => new(Prefix, After, Note, Id, More);
 }
 
 /// <summary>A condition of a transaction: the version or the value of a key, or whether it exists.</summary>

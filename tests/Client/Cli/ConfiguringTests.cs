@@ -5,45 +5,24 @@ using Diststore.Tests.Common.Redis;
 namespace Diststore.Client.Tests.Cli;
 
 /// <summary><c>apply</c>, <c>history</c> and <c>rollback</c>, and the media types of <c>put</c> and <c>import</c>.</summary>
-public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
+public sealed class ConfiguringTests : ConfiguringFixture
 {
-    private const string Prefix = "config/shop/";
-
-    private readonly TempDirectory _folder = new();
-    private readonly TestTime _time = new() { Runs = true };
-    private DiststoreTestNode _node = null!;
-    private DiststoreClient _client = null!;
-
-    public async Task InitializeAsync()
-    {
-        _node = await DiststoreTestNode.StartWithRedisAsync(time: _time, hasHistory: true);
-        _client = _node.CreateClient();
-    }
-
-    public async Task DisposeAsync() => await _node.DisposeAsync();
-
-    public void Dispose()
-    {
-        _client.Dispose();
-        _folder.Dispose();
-    }
-
     [Fact]
     public async Task A_folder_is_applied_and_only_its_difference_is_written()
     {
-        Save("Db.json", """{"Host":"db1"} // a comment""");
+        Save("Db.json", """{"Host":"db1",} // a comment""");
         Save("mail/From", "shop@example.org\r\n");
         Save("Banner", "one\ntwo\n");
         Save(".git/config", "skipped");
-        await File.WriteAllBytesAsync(_folder["logo"], [0xFF, 0, 10]);
-        await _client.PutAsync(Prefix + "Old", "1");
+        await File.WriteAllBytesAsync(Folder["logo"], [0xFF, 0, 10]);
+        await Client.PutAsync(Prefix + "Old", "1");
 
         await ApplyAsync(1, "--dry-run");
         await ApplyAsync(0);
         Assert.Equal(
             [
                 "Banner text/plain one\ntwo\n",
-                """Db application/json {"Host":"db1"} // a comment""",
+                "Db application/json {\n  \"Host\": \"db1\"\n}\n",
                 "Old text/plain 1",
                 "logo application/octet-stream \uFFFD\0\n",
                 "mail/From text/plain shop@example.org",
@@ -52,14 +31,7 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
         );
 
         Save("Db.json", """{"Host":"db2"}""");
-        Assert.Equal(
-            $$"""
-            ~ {{Prefix}}Db  {"Host":"db1"} // a comment -> {"Host":"db2"}
-            - {{Prefix}}Old  1
-
-            """.ReplaceLineEndings("\n"),
-            (await ApplyAsync(0, "--prune")).Output
-        );
+        Assert.Equal($"~ {Prefix}Db\n- {Prefix}Old\n", (await ApplyAsync(0, "--prune")).Output);
         await ApplyAsync(0, "--prune", "--dry-run");
     }
 
@@ -68,8 +40,8 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [InlineData("utf-16")]
     public async Task Files_with_a_byte_order_mark_give_the_same_keys(string encoding)
     {
-        await File.WriteAllTextAsync(_folder["a.json"], "\"ü\"", Encoding.GetEncoding(encoding));
-        await File.WriteAllTextAsync(_folder["b"], "ü\r\n", Encoding.GetEncoding(encoding));
+        await File.WriteAllTextAsync(Folder["a.json"], "\"ü\"", Encoding.GetEncoding(encoding));
+        await File.WriteAllTextAsync(Folder["b"], "ü\r\n", Encoding.GetEncoding(encoding));
 
         await ApplyAsync(0);
 
@@ -92,11 +64,11 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task An_empty_folder_and_a_prefix_without_its_slash_never_prune()
     {
-        await _client.PutAsync(Prefix + "a", "1");
+        await Client.PutAsync(Prefix + "a", "1");
 
         await ApplyAsync(2, "--prune");
         Save("b", "1");
-        await RunAsync(2, "apply", _folder.Path, "--prefix", "config/sho", "--prune");
+        await RunAsync(2, "apply", Folder.Path, "--prefix", "config/sho", "--prune");
 
         Assert.Single(await EntriesAsync());
     }
@@ -119,10 +91,10 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     public async Task A_key_returns_to_its_last_state_or_to_a_version()
     {
         const string Key = Prefix + "a";
-        WriteResult first = await _client.PutAsync(Key, "{}", new PutOptions { ContentType = "application/json" });
-        await _client.TouchAsync(Key, Expiry.Never);
-        await _client.PutAsync(Key, "2");
-        await _client.DeleteAsync(Key);
+        WriteResult first = await Client.PutAsync(Key, "{}", new PutOptions { ContentType = "application/json" });
+        await Client.TouchAsync(Key, Expiry.Never);
+        await Client.PutAsync(Key, "2");
+        await Client.DeleteAsync(Key);
 
         await RunAsync(0, "rollback", Key);
         Assert.Equal(["a text/plain 2"], await EntriesAsync());
@@ -132,7 +104,10 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
         await RunAsync(2, "rollback", Key, "--to", "999");
 
         string[] lines = (await RunAsync(0, "history", Key)).Output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
-        Assert.Equal(["2", "(absent)", "2", "{}", "(absent)"], lines.Select(static line => line.Split('\t')[^1]));
+        Assert.Equal(
+            ["(1 bytes)", "(absent)", "(1 bytes)", "(2 bytes)", "(absent)"],
+            lines.Select(static line => line.Split('\t')[5])
+        );
         Assert.Contains(
             "\"text\":\"{}\"",
             (await RunAsync(0, "history", Key, "-o", "json")).Output,
@@ -143,15 +118,15 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task A_prefix_returns_to_a_time()
     {
-        await _client.PutAsync(Prefix + "changed", "old");
-        await _client.PutAsync(Prefix + "deleted", "old");
-        await _client.PutAsync(Prefix + "same", "old");
+        await Client.PutAsync(Prefix + "changed", "old");
+        await Client.PutAsync(Prefix + "deleted", "old");
+        await Client.PutAsync(Prefix + "same", "old");
         string[] before = await EntriesAsync();
-        _time.Advance(TimeSpan.FromHours(1));
-        await _client.PutAsync(Prefix + "changed", "new");
-        await _client.PutAsync(Prefix + "changed", "newer");
-        await _client.DeleteAsync(Prefix + "deleted");
-        await _client.PutAsync(Prefix + "added", "new");
+        Time.Advance(TimeSpan.FromHours(1));
+        await Client.PutAsync(Prefix + "changed", "new");
+        await Client.PutAsync(Prefix + "changed", "newer");
+        await Client.DeleteAsync(Prefix + "deleted");
+        await Client.PutAsync(Prefix + "added", "new");
 
         await RunAsync(2, "rollback", "--prefix", Prefix, "--to", "10m");
         await RunAsync(2, "rollback", "--prefix", Prefix, "--to", "2020-01-01T10:00:00", "--yes");
@@ -166,12 +141,12 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [InlineData("long")]
     public async Task A_rollback_beyond_a_history_names_the_key_and_changes_nothing(string kind)
     {
-        await _client.PutAsync(Prefix + kind, new string('v', kind == "long" ? (1 << 20) + 1 : 1));
-        _time.Advance(TimeSpan.FromHours(1));
-        await _client.PutAsync(Prefix + "other", "1");
+        await Client.PutAsync(Prefix + kind, new string('v', kind == "long" ? (1 << 20) + 1 : 1));
+        Time.Advance(TimeSpan.FromHours(1));
+        await Client.PutAsync(Prefix + "other", "1");
         for (int i = 0; i < (kind == "trimmed" ? 21 : 1); i++)
         {
-            await _client.PutAsync(Prefix + kind, $"{i}");
+            await Client.PutAsync(Prefix + kind, $"{i}");
         }
 
         if (kind == "forgotten")
@@ -189,9 +164,9 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task A_rollback_to_the_time_of_a_change_says_that_the_change_stays()
     {
-        await _client.PutAsync(Prefix + "a", "good");
-        _time.Advance(TimeSpan.FromHours(1));
-        await _client.PutAsync(Prefix + "a", "bad");
+        await Client.PutAsync(Prefix + "a", "good");
+        Time.Advance(TimeSpan.FromHours(1));
+        await Client.PutAsync(Prefix + "a", "bad");
         string time = (await RunAsync(0, "history", Prefix + "a")).Output.Split('\t')[0];
 
         CliRun run = await RunAsync(0, "rollback", "--prefix", Prefix, "--to", time);
@@ -203,7 +178,7 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task Keys_without_a_history_are_not_rolled_back()
     {
-        await _client.PutAsync("sessions/a", "1");
+        await Client.PutAsync("sessions/a", "1");
 
         Assert.Contains(
             "History:Prefixes",
@@ -239,7 +214,7 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
             """
         );
 
-        await RunAsync(0, "import", _folder["consul.json"]);
+        await RunAsync(0, "import", Folder["consul.json"]);
 
         Assert.Equal(
             ["""Db application/json {"a":1}""", "Empty text/plain ", "Page text/plain {{x}}"],
@@ -247,12 +222,43 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
         );
     }
 
+    [Theory]
+    [InlineData("\r\n  \n\t[{\"key\": \"config/shop/a\", \"flags\": 0, \"value\": \"MQ==\"}]")]
+    [InlineData("""[{"key": "config/shop/a", "value": "MQ=="}]""")]
+    [InlineData("""[{"LockIndex":0,"Key":"config/shop/a","Flags":0,"Value":"MQ==","CreateIndex":5,"ModifyIndex":5}]""")]
+    public async Task Each_file_that_Consul_imports_is_imported(string text)
+    {
+        Save("consul.json", text);
+
+        await RunAsync(0, "import", Folder["consul.json"]);
+
+        Assert.Equal(["a text/plain 1"], await EntriesAsync());
+    }
+
+    [Fact]
+    public async Task A_key_in_two_namespaces_of_Consul_is_refused_and_one_below_redis_is_reported()
+    {
+        Save(
+            "both.json",
+            """[{"key":"config/shop/a","value":"MQ==","namespace":"x"},{"key":"config/shop/a","value":"Mg=="}]"""
+        );
+        Save("redis.json", """[{"key":"redis/1/host","value":"MQ==","namespace":"x"},{"key":"b","value":"Mg=="}]""");
+
+        Assert.Contains(
+            "namespaces or partitions: config/shop/a",
+            (await RunAsync(2, "import", Folder["both.json"])).Error
+        );
+        Assert.Contains("another prefix: redis/1/host", (await RunAsync(0, "import", Folder["redis.json"])).Error);
+
+        Assert.Empty(await EntriesAsync());
+    }
+
     [Fact]
     public async Task Another_array_is_not_taken_for_an_export_of_Consul()
     {
         Save("array.json", """[{"key": "config/shop/Db", "text": "db1"}]""");
 
-        await RunAsync(2, "import", _folder["array.json"]);
+        await RunAsync(2, "import", Folder["array.json"]);
 
         Assert.Empty(await EntriesAsync());
     }
@@ -261,9 +267,9 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     public async Task A_rollback_restores_a_long_file()
     {
         string dashboard = new('d', 1 << 20);
-        await _client.PutAsync(Prefix + "dashboard", dashboard);
-        _time.Advance(TimeSpan.FromHours(1));
-        await _client.PutAsync(Prefix + "dashboard", "broken");
+        await Client.PutAsync(Prefix + "dashboard", dashboard);
+        Time.Advance(TimeSpan.FromHours(1));
+        await Client.PutAsync(Prefix + "dashboard", "broken");
 
         await RunAsync(0, "rollback", "--prefix", Prefix, "--to", "10m", "--yes");
 
@@ -273,12 +279,12 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task After_the_correction_of_a_clock_a_rollback_undoes_no_older_change()
     {
-        await _client.PutAsync(Prefix + "a", "1");
-        await _client.PutAsync(Prefix + "b", "1");
-        _time.JumpWall(TimeSpan.FromMinutes(-10));
-        await _client.PutAsync("other", "1");
-        _time.Advance(TimeSpan.FromSeconds(40));
-        await _client.PutAsync(Prefix + "a", "2");
+        await Client.PutAsync(Prefix + "a", "1");
+        await Client.PutAsync(Prefix + "b", "1");
+        Time.JumpWall(TimeSpan.FromMinutes(-10));
+        await Client.PutAsync("other", "1");
+        Time.Advance(TimeSpan.FromSeconds(40));
+        await Client.PutAsync(Prefix + "a", "2");
 
         CliRun tooEarly = await RunAsync(1, "rollback", "--prefix", Prefix, "--to", "60s", "--yes");
         await RunAsync(0, "rollback", "--prefix", Prefix, "--to", "30s", "--yes");
@@ -290,11 +296,11 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task A_rollback_makes_a_key_permanent_again_that_has_got_an_expiry()
     {
-        await _client.PutAsync(Prefix + "a", "good");
-        _time.Advance(TimeSpan.FromHours(1));
+        await Client.PutAsync(Prefix + "a", "good");
+        Time.Advance(TimeSpan.FromHours(1));
         await RunAsync(0, "touch", Prefix + "a", "--ttl", "100");
-        await _client.PutAsync(Prefix + "a", "bad");
-        _time.Advance(TimeSpan.FromMinutes(1));
+        await Client.PutAsync(Prefix + "a", "bad");
+        Time.Advance(TimeSpan.FromMinutes(1));
 
         await RunAsync(0, "rollback", Prefix + "a", "--to", "10m");
 
@@ -306,20 +312,14 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [InlineData("--prefix", Prefix, "--to", "10m", "--yes")]
     public async Task A_rollback_is_refused_if_the_token_may_not_write(params string[] arguments)
     {
-        await _node.DisposeAsync();
-        string[] tokens = [TestConfiguration.Line("root", "admin", "a"), TestConfiguration.Line("shop", "read", "r")];
-        _node = await DiststoreTestNode.StartWithRedisAsync(
-            options => options.UseTokens(tokens),
-            time: _time,
-            hasHistory: true
-        );
+        await UseTokensAsync(TestConfiguration.Line("root", "admin", "a"), TestConfiguration.Line("shop", "read", "r"));
         Save("admin", "a");
         Save("reader", "r");
-        await RunAsync(0, "put", Prefix + "a", "1", "--token-file", _folder["admin"]);
-        _time.Advance(TimeSpan.FromHours(1));
-        await RunAsync(0, "put", Prefix + "a", "2", "--token-file", _folder["admin"]);
+        await RunAsync(0, "put", Prefix + "a", "1", "--token-file", Folder["admin"]);
+        Time.Advance(TimeSpan.FromHours(1));
+        await RunAsync(0, "put", Prefix + "a", "2", "--token-file", Folder["admin"]);
 
-        CliRun run = await RunAsync(5, ["rollback", .. arguments, "--token-file", _folder["reader"]]);
+        CliRun run = await RunAsync(5, ["rollback", .. arguments, "--token-file", Folder["reader"]]);
 
         Assert.Contains("need the right to write", run.Error);
     }
@@ -327,13 +327,13 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task A_history_says_if_changes_are_missing()
     {
-        await _client.PutAsync(Prefix + "a", "1");
+        await Client.PutAsync(Prefix + "a", "1");
         Assert.Equal("", (await RunAsync(0, "history", Prefix + "a")).Error);
-        _time.Advance(TimeSpan.FromHours(1));
+        Time.Advance(TimeSpan.FromHours(1));
 
         // These are too many changes for records.
         string[] pairs = [.. Enumerable.Range(0, 10_001).Select(static i => $"{Prefix}{i} 1")];
-        using (Wire redis = await Wire.ConnectAsync(_node.RedisPort))
+        using (Wire redis = await Wire.ConnectAsync(Node.RedisPort))
         {
             Assert.Equal("+OK", await redis.AskAsync($"MSET {Prefix}a 2 {string.Join(' ', pairs)}"));
         }
@@ -348,31 +348,9 @@ public sealed class ConfiguringTests : IAsyncLifetime, IDisposable
     public async Task A_history_says_that_a_former_value_has_expired()
     {
         await RunAsync(0, "put", Prefix + "a", "1", "--ttl", "1m");
-        await _client.PutAsync(Prefix + "a", "2");
-        _time.Advance(TimeSpan.FromHours(1));
+        await Client.PutAsync(Prefix + "a", "2");
+        Time.Advance(TimeSpan.FromHours(1));
 
         Assert.Contains("(1 bytes, expired)", (await RunAsync(0, "history", Prefix + "a")).Output);
-    }
-
-    private void Save(string name, string text)
-    {
-        Directory.CreateDirectory(Path.GetDirectoryName(_folder[name])!);
-        File.WriteAllText(_folder[name], text);
-    }
-
-    private async Task<string[]> EntriesAsync() =>
-        await _client
-            .ListEntriesAsync(Prefix)
-            .Select(static entry => $"{entry.Key[Prefix.Length..]} {entry.ContentType.Split(';')[0]} {entry.GetText()}")
-            .ToArrayAsync();
-
-    private Task<CliRun> ApplyAsync(int code, params string[] options) =>
-        RunAsync(code, ["apply", _folder.Path, "--prefix", Prefix, .. options]);
-
-    private async Task<CliRun> RunAsync(int code, params string[] args)
-    {
-        CliRun run = await CliRun.OfAsync([], canAsk: false, [.. args, "--url", $"{_node.Address}"]);
-        Assert.True(run.Code == code, $"{run.Code}: {run.Output}{run.Error}");
-        return run;
     }
 }

@@ -30,7 +30,7 @@ public sealed class RunningTests : IAsyncLifetime, IDisposable
     [SkippableFact]
     public async Task A_command_gets_its_fencing_token_and_gives_its_exit_code_and_the_lock_is_released()
     {
-        Needs.Linux("setsid");
+        Needs.Unix("sh");
 
         CliRun run = await RunAsync("""echo $DISTSTORE_FENCING_TOKEN >"$0"; exit 7""", "lock", "job");
 

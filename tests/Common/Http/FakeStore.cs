@@ -190,6 +190,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
         byte[] reply = request.Commands.FirstOrDefault() switch
         {
             ClientCommand => ReplyToTime(), // no route sends another one
+            ReadDeployments => """{"deployments":[],"historyPrefixes":[],"maxValueBytes":4194304}"""u8.ToArray(),
             ReadHistory => """{"now":"2026-01-01T00:00:00Z","keys":[],"next":null}"""u8.ToArray(),
             _ => request.ListKeys() is [] ? """{"queues":[]}"""u8.ToArray() : [],
         };

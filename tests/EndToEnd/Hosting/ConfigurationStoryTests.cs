@@ -32,7 +32,11 @@ public sealed class ConfigurationStoryTests : IDisposable
         await RunAsync(Auth, parts[1]);
 
         string list = $"{Auth}; curl -fsS -H \"$AUTH\" '{Gateway}/v1/kv?prefix=config/shop/&values=true'";
+        await _machines.RunAsync("web", "sleep 1.5");
         string listing = await _machines.RunAsync("web", list);
+        string options = $"--max-stale 1h --url {Gateway} --token-file shop.token";
+        string reads = $"diststore get config/shop/Checkout {options}; diststore keys config/shop/ --values {options}";
+        string read = await _machines.RunAsync("web", reads);
         foreach (string node in Nodes.Except([primary]))
         {
             _machines[node].Pause();
@@ -40,6 +44,14 @@ public sealed class ConfigurationStoryTests : IDisposable
 
         string stale = await _machines.RunAsync("web", $"sleep 1.5; {list} -m 5 -H 'Cache-Control: max-stale=3600'");
         Assert.Equal(listing.Split("\"id\"")[0], stale.Split("\"id\"")[0]);
+        Assert.Equal(read, await _machines.RunAsync("web", reads));
+        Assert.Contains(
+            "\"config/shop/Checkout\":\"on\"",
+            await _machines.RunAsync(
+                "web",
+                $"diststore watch --prefix config/shop/ {options} -- sh -c 'cat; kill $PPID'"
+            )
+        );
 
         Task RunAsync(string first, string part)
         {
@@ -48,6 +60,101 @@ public sealed class ConfigurationStoryTests : IDisposable
             string commands = $"{InitMachines.ShellOf("a")} {first}\n{shown.Commands}";
             return (shown with { Commands = commands }).RunAndCompareAsync(_machines.Path);
         }
+    }
+
+    [Fact, Trait("Category", "nightly")]
+    public async Task After_a_kill_of_the_primary_in_a_large_apply_a_repeat_or_a_rollback_gives_one_state()
+    {
+        await SetUpAsync();
+        const string Apply = "diststore apply shop --prefix config/shop/ --yes >/dev/null";
+        const string Values = "diststore keys config/shop/ --values | cut -f 2 | sort | uniq -c | xargs";
+        await _machines.RunAsync("a", $"mkdir shop; {Fill("one")}; {Apply}");
+
+        // The command itself would wait for the next primary, so it dies too.
+        string primary = await _machines.RunAsync("a", Primary);
+        await _machines.RunAsync("a", Fill("two"));
+        string command =
+            $"{InitMachines.ShellOf("a")} exec '{Programs.Launcher(Programs.Cli)}' {Apply["diststore ".Length..]}";
+        using (ChildProcess apply = ChildProcess.Start(_machines.Path, "apply", ["bash", "-c", command]))
+        {
+            const string Read =
+                $"curl -s -H \"Authorization: Bearer $(cat a/secrets/admin-token)\" {Gateway}/v1/kv/config/shop/1?consistency=strong";
+            await _machines.RunAsync(
+                "a",
+                $"for _ in $(seq 5000); do [ \"$({Read})\" != two ] || break; done; kill -KILL {_machines[primary].Id} {apply.Id} || true"
+            );
+        }
+
+        await _machines.RunAsync("a", Apply);
+        Assert.Equal("1000 two", (await _machines.RunAsync("a", Values)).Trim());
+        await _machines.RunAsync("a", "diststore rollback --prefix config/shop/ --yes >/dev/null");
+        Assert.Equal("1000 one", (await _machines.RunAsync("a", Values)).Trim());
+
+        static string Fill(string text) => $"for i in $(seq 1000); do echo {text} >shop/$i; done";
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task The_guide_to_Consul_prints_what_it_shows_and_nginx_follows_the_keys()
+    {
+        string? nginx = Array.Find(["/usr/sbin/nginx"], File.Exists);
+        Skip.If(nginx is null || Programs.Find("jq") is null, "nginx or jq is not installed");
+        await SetUpAsync();
+        string folder = _machines.Path;
+        await File.WriteAllTextAsync(
+            Path.Combine(folder, "nginx.conf"),
+            """
+            pid nginx.pid; events {}
+            http {
+              access_log off; include shop.conf;
+              client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
+              server { listen 127.3.3.5:8000; location / { proxy_pass http://shop; } }
+              server { listen 127.3.3.21:8000; return 200 a; }
+              server { listen 127.3.3.22:8000; return 200 b; }
+            }
+            """
+        );
+        string setUp = $$"""
+            {{InitMachines.ShellOf("a")}}
+            mkdir bin; PATH=$PWD/bin:$PATH
+            echo 'exec {{nginx}} -p "{{folder}}" -c nginx.conf -e nginx.log "$@"' >bin/nginx; chmod +x bin/nginx
+            echo 'upstream shop { server 127.3.3.23:8000; }' >shop.conf
+            nginx -g 'daemon off;' &
+            echo '[{"key":"service/shop/a","flags":0,"value":"'$(printf 127.3.3.21:8000 | base64)'"},
+              {"key":"service/name","flags":0,"value":"c2hvcA=="}]' >consul.json
+            answers() { for _ in $(seq 600); do [ "$(curl -s 127.3.3.5:8000 127.3.3.5:8000)" != $1$1 ] || return 0; sleep 0.1; done; echo never $1; }
+
+            """;
+        string page = (await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "docs/guides/move-from-consul.md")))
+            .Replace("/etc/nginx/conf.d", folder, StringComparison.Ordinal)
+            .Replace("10.0.0.22", "127.3.3.22", StringComparison.Ordinal)
+            .Replace("\ndiststore watch", $"\n'{Programs.Launcher(Programs.Cli)}' watch", StringComparison.Ordinal)
+            .Replace("sh render.sh &\n", "sh render.sh 2>watch.log &\nanswers a\n", StringComparison.Ordinal);
+        Transcript shown = Transcript.Read(page);
+
+        await (shown with { Commands = $"{setUp}{shown.Commands}answers b" }).RunAndCompareAsync(folder);
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task The_comparisons_of_the_reference_refuse_an_older_fencing_token()
+    {
+        Skip.If(Programs.Find("sqlite3") is null, "sqlite3 is not installed");
+        string page = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "docs/reference/cli.md"));
+        Dictionary<string, string> blocks = Transcript
+            .Blocks(page)
+            .Where(static block => block.Language is "bash" or "sql")
+            .ToDictionary();
+        string script = $$"""
+            sqlite3 db "CREATE TABLE reports (id, body, token char(38)); INSERT INTO reports VALUES (1, '', '')"; touch last-token
+            for sequence in 10 9 11; do
+              DISTSTORE_FENCING_TOKEN=$(printf %019d%019d 5000 $sequence)
+              ({{blocks["bash"]}} echo $DISTSTORE_FENCING_TOKEN >last-token; printf "$sequence ")
+              sqlite3 db ".param set :body $sequence" ".param set :token \"'$DISTSTORE_FENCING_TOKEN'\"" '{{blocks[
+                "sql"
+            ]}}' 'SELECT body FROM reports'
+            done
+            """;
+
+        await new Transcript(script, Shown: "10 10\n10\n11 11\n").RunAndCompareAsync(_machines.Path);
     }
 
     [Fact, Trait("Category", "nightly")]

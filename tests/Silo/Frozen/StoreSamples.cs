@@ -258,6 +258,15 @@ public sealed class StoreSamples : IAsyncLifetime
             Assert.Equal(WriteOutcome.Created, (await server.Node.WriteAsync(Transaction.Of(write))).Outcome);
         }
 
+        var deployment = new DeploymentPart(
+            "deployed/",
+            After: default,
+            new("message", "commit", "author", "subject", true)
+        );
+        await server.Node.WriteAsync(
+            new Transaction([new("deployed/a", Value: Bytes("1"))], [], Deployment: deployment)
+        );
+        await server.Node.WriteAsync(Transaction.Of(new("deployed/a", Value: null)));
         foreach (CommandRequest request in IdempotentRequests(store.State))
         {
             await server.Node.WriteAsync(request);

@@ -48,6 +48,26 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
             );
     }
 
+    [Fact]
+    public async Task The_deployment_of_the_sample_is_read_and_refuses_an_older_one()
+    {
+        using TempDirectory copy = FrozenFiles.Copy("primary", FrozenFiles.Release);
+        await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
+        using IKeyReader snapshot = store.OpenSnapshot();
+        var keys = new KeySpace([], RecordedAt, _time, seed: 0) { Store = snapshot };
+
+        byte[] json = new ReadDeployments("", PrefixSet.All, Limit: 1, MaxValueBytes: 1).Evaluate(keys);
+
+        Assert.Contains(
+            """
+            "prefix":"deployed/","time":"2026-01-02T03:04:05Z","token":null,"changes":1,"complete":true,"note":{"message":"message","commit":"commit","author":"author","subject":"subject","uncommitted":true}
+            """,
+            Encoding.UTF8.GetString(json),
+            StringComparison.Ordinal
+        );
+        Assert.NotNull(DeploymentFence.Load(keys).FindConflict(new("deployed/", After: default, new())));
+    }
+
     [Theory]
     [InlineData(FrozenFiles.SecondRelease)]
     [InlineData(FrozenFiles.Release)]

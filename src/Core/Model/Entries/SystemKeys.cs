@@ -47,6 +47,9 @@ public static class SystemKeys
     /// <summary>The system key of the last <see cref="History.TimeJump"/>.</summary>
     public const string TimeJump = "\0j";
 
+    /// <summary>The system key of the <see cref="History.DeploymentFence"/>.</summary>
+    public const string DeploymentFence = "\0m";
+
     private const string RecordPrefix = "\0r";
     private const string ShortRecordPrefix = "\0s";
     private const string PagePrefix = "\0p";
@@ -142,7 +145,7 @@ public static class SystemKeys
         || HasPrefix(key, TaskPrefix)
         || HasPrefix(key, ScriptPrefix)
         || IsHistory(key)
-        || key is EventFlags or HistoryCoverage or TimeJump;
+        || key is EventFlags or HistoryCoverage or TimeJump or DeploymentFence;
 
     /// <summary>Describes the kind of a system key if this version does not know it. Otherwise returns null.</summary>
     public static string? DescribeIfUnknown(string key)
@@ -162,7 +165,7 @@ public static class SystemKeys
             || HasPrefix(key, ScriptPrefix)
             || HasPrefix(key, EvictionPrefix)
             || key is IdempotencyExpiredThrough or ShortIdempotencyExpiredThrough
-            || key is EventFlags or HistoryCoverage or TimeJump;
+            || key is EventFlags or HistoryCoverage or TimeJump or DeploymentFence;
         return isKnown ? null : $"a system key of kind '{key[1..Math.Min(2, key.Length)]}'";
     }
 

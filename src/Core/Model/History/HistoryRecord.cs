@@ -9,12 +9,14 @@ namespace Diststore.Core.Model.History;
 /// <param name="Version">The version that the change has created.</param>
 /// <param name="Deleted">True if it has deleted the key.</param>
 /// <param name="Former">The state that it has replaced; null if the key was absent.</param>
+/// <param name="Deployment">The id of the deployment that has made the change; null for any other write.</param>
 public sealed record HistoryRecord(
     DateTime Time,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.Never)] string? Token,
     string Version,
     bool Deleted,
-    FormerState? Former = null
+    FormerState? Former = null,
+    string? Deployment = null
 )
 {
     /// <summary>Reads the result of <see cref="Encode"/>.</summary>
@@ -76,5 +78,7 @@ internal sealed record KeyHistory(string Key, DateTime CompleteSince, bool? Valu
     PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull
 )]
+[JsonSerializable(typeof(DeploymentFence))]
+[JsonSerializable(typeof(DeploymentList))]
 [JsonSerializable(typeof(HistoryPage))]
 internal sealed partial class HistoryJson : JsonSerializerContext;

@@ -36,7 +36,8 @@ public sealed record ReadHistory(
     public override bool IsQuery => true;
 
     /// <inheritdoc/>
-    public override bool IsValid => Prefix is not null && Limit is > 0 and <= MaxLimit;
+    public override bool IsValid =>
+        Prefix is not null && !(IsKey && SystemKeys.IsSystem(Prefix)) && Limit is > 0 and <= MaxLimit;
 
     /// <inheritdoc/>
     public override byte[] Evaluate(KeySpace keys)
@@ -80,7 +81,8 @@ public sealed record ReadHistory(
             return (keys.Find(first) is null ? [] : [Prefix], null);
         }
 
-        HeaderPage page = keys.Scan(first, After is null ? null : HistoryIndex.KeyOf(After), Limit);
+        string after = After is null or "" || SystemKeys.IsSystem(After) ? DeploymentLog.EndKey : After;
+        HeaderPage page = keys.Scan(first, HistoryIndex.KeyOf(after), Limit);
         string? next = page.Next is null ? null : SystemKeys.TaskIdOf(page.Next);
         return (page.Headers.Select(static header => SystemKeys.TaskIdOf(header.Key)), next);
     }

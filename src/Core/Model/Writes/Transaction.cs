@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.History;
 
 namespace Diststore.Core.Model.Writes;
 
@@ -13,11 +14,13 @@ namespace Diststore.Core.Model.Writes;
 /// True if this is a write of one key. Deleting a key that does not exist then gives
 /// <see cref="WriteOutcome.NotFound"/>.
 /// </param>
+/// <param name="Deployment">Makes the transaction a part of a deployment.</param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(
     [property: Id(0)] Write[] Operations,
     [property: Id(1)] KeyCondition[] Conditions,
-    [property: Id(2)] bool IsSingleKey = false
+    [property: Id(2)] bool IsSingleKey = false,
+    [property: Id(3)] DeploymentPart? Deployment = null
 ) : Command
 {
     /// <summary>The maximum number of operations.</summary>
@@ -45,7 +48,7 @@ public sealed record Transaction(
                 ];
 
     /// <inheritdoc/>
-    public override CostClass Cost => CostClass.Light;
+    public override CostClass Cost => Deployment is null ? CostClass.Light : CostClass.Heavy;
 
     /// <inheritdoc/>
     public override int SizeBytes =>
@@ -61,6 +64,7 @@ public sealed record Transaction(
             || (!IsSingleKey && Operations.CountBy(static one => one.Key).Count() == Operations.Length)
         )
         && Array.TrueForAll(Operations, IsValidOperation)
+        && Deployment?.FindError(Operations.Select(static one => one.Key)) is null
         && Array.TrueForAll(Conditions, static one => one.Condition is not null && HasVersions(one.Condition));
 
     /// <summary>Creates a write of one key.</summary>

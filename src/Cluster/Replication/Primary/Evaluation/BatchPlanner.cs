@@ -2,6 +2,7 @@ using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Cluster.Replication.Primary.Evaluation;
 
@@ -77,7 +78,8 @@ internal static class BatchPlanner
     public static bool MayBeQuick(WaitingWrite write) =>
         write is { IsLarge: false, IsSlow: false }
         && write.Request.Commands.All(static command =>
-            command.Cost == CostClass.Light || command is { Cost: CostClass.Heavy } and not (StoreCommand or ResumeTask)
+            command.Cost == CostClass.Light
+            || command is { Cost: CostClass.Heavy } and not (StoreCommand or ResumeTask or Transaction)
         );
 
     /// <summary>Returns whether commands can take long, or need more than <see cref="ReadAsync"/> has loaded.</summary>

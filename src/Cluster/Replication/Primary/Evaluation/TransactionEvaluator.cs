@@ -3,6 +3,7 @@ using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.History;
 using Diststore.Core.Model.Writes;
 
 namespace Diststore.Cluster.Replication.Primary.Evaluation;
@@ -42,6 +43,11 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
 
     private WriteResult? FindRefusal()
     {
+        if (request.Deployment is { } part && DeploymentFence.Load(keys).FindConflict(part) is { } conflict)
+        {
+            return Refusal(WriteOutcome.Conflict, conflict);
+        }
+
         if (FailedConditions() is { } failed)
         {
             return Refusal(WriteOutcome.ConditionFailed, detail: null) with { Failed = failed };
@@ -89,7 +95,12 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
     private WriteResult Perform()
     {
         keys.MaxValueBytes = int.MaxValue; // FindRefusal has checked the size
+        int firstReplacement = batch.Replacements.Count;
         OperationResult[] results = Array.ConvertAll(request.Operations, Perform);
+        if (request.Deployment is { } part)
+        {
+            Record(part, results, firstReplacement);
+        }
 
         // A single write needs Results only to return the result of an increment.
         return request.IsSingleKey && results is [var only]
@@ -129,6 +140,29 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
         Notify(operation.Key, isDeleted: value is null);
         batch.AssignVersions();
         return new OperationResult(outcome, batch.LastPosition, sum);
+    }
+
+    // A first part that writes nothing begins no deployment, because that would have no id.
+    private void Record(DeploymentPart part, OperationResult[] results, int firstReplacement)
+    {
+        LogPosition[] versions = [.. results.Select(static one => one.Version).Where(static one => one != default)];
+        if (part.Id is null && versions is [])
+        {
+            return;
+        }
+
+        LogPosition id = part.Id ?? versions[0];
+        for (int i = firstReplacement; i < batch.Replacements.Count; i++)
+        {
+            batch.Replacements[i] = batch.Replacements[i] with { Deployment = id };
+        }
+
+        long sequence = versions is [.., var last]
+            ? last.Sequence
+            : Math.Min(part.After.Sequence, batch.LastPosition.Sequence);
+        DeploymentFence.Load(keys).Save(keys, new DeploymentWrite(part.Prefix, id.ToString(), sequence, part.HasMore));
+        DeploymentLog.Add(keys, part, id, request.Writer, versions.Length);
+        batch.AssignVersions();
     }
 
     private void Notify(string key, bool isDeleted)

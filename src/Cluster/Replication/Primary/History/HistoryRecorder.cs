@@ -10,7 +10,8 @@ namespace Diststore.Cluster.Replication.Primary.History;
 /// <param name="Entry">The new entry, with its version.</param>
 /// <param name="Former">The state that it replaces. Its value may not be loaded.</param>
 /// <param name="Writer">See <see cref="Command.Writer"/>.</param>
-internal sealed record Replacement(Entry Entry, KeyState Former, string? Writer);
+/// <param name="Deployment">The id of the deployment that makes the change, if any.</param>
+internal sealed record Replacement(Entry Entry, KeyState Former, string? Writer, LogPosition? Deployment = null);
 
 /// <summary>
 /// Adds the records of the history to an evaluated batch, so that they are stored with its changes or not at all. It
@@ -137,7 +138,8 @@ internal sealed class HistoryRecorder(BatchBuilder batch, KeySpace keys, long ro
             change.Writer?[..Math.Min(change.Writer.Length, MaxWriterLength)],
             change.Entry.Version.ToString(),
             change.Entry.IsTombstone,
-            former
+            former,
+            change.Deployment?.ToString()
         );
     }
 }

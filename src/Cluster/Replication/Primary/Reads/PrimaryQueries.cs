@@ -142,6 +142,7 @@ internal sealed class PrimaryQueries(
         {
             Store = new MemoryReader(context.Store),
             Timeline = view.Timeline,
+            HistoryKeys = context.ClusterSettings.HistoryKeys,
             Subscriptions = subscriptions,
             QueryTimeLimit = QuickTime,
             MaxWork = Math.Min(request.Pipelines.Length * (long)KeySpace.CheapWork, MaxWorkInMemory),
@@ -202,6 +203,7 @@ internal sealed class PrimaryQueries(
         var keys = new KeySpace([], now ?? context.UtcNow, context.Time, context.Random.Next())
         {
             Timeline = primary.View.Timeline,
+            HistoryKeys = context.ClusterSettings.HistoryKeys,
             Subscriptions = broker.ListSubscriptions(),
             QueryTimeLimit = level.Time,
             Limits = request.IsLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,

@@ -1,0 +1,139 @@
+using System.Diagnostics;
+using System.Runtime.InteropServices;
+using Diststore.Cli.Invocation;
+using Diststore.Client;
+
+namespace Diststore.Cli.Running;
+
+/// <summary>
+/// Runs a command under a lease. The command leads a session, so that its processes can be found, and get each signal only
+/// from this program. They outlive the lease only if the command ends by itself and leaves them behind.
+/// </summary>
+/// <param name="terminal">Provides the environment.</param>
+/// <param name="lease">The lease, which is held.</param>
+/// <param name="stopTime">The time between SIGTERM and SIGKILL if the lease is lost.</param>
+internal sealed class LockedRun(Terminal terminal, DiststoreLease lease, TimeSpan stopTime)
+{
+    private static readonly Signal[] EndingSignals = [Signal.Interrupt, Signal.Quit, Signal.Terminate];
+
+    // With SIGUSR1 and SIGUSR2. Only the first process expects these; they would kill the others.
+    private static readonly Signal[] OwnSignals = OperatingSystem.IsLinux()
+        ? [Signal.Alarm, (Signal)10, (Signal)12]
+        : [Signal.Alarm, (Signal)30, (Signal)31];
+
+    private readonly TaskCompletionSource<(int FirstId, ProcessFamily Family)> _started = new();
+    private volatile bool _isAskedToEnd;
+    private volatile bool _isTerminated;
+
+    /// <summary>Returns the command's exit code; null if the lease was lost.</summary>
+    public async Task<int?> RunAsync(string[] command)
+    {
+        ArgumentBytes.ReportInvalidVariables(terminal);
+        PosixSignalRegistration[] handlers = terminal.IsProcessConsole ? HandleSignals() : [];
+        try
+        {
+            using Guard? guard = handlers is not [] ? new Guard(stopTime) : null;
+            using Process process = UserCommand.Start(terminal, command, Configure);
+            guard?.Watch(process);
+            var family = new ProcessFamily(process.Id);
+            _started.SetResult((process.Id, family));
+            int? code = await WaitAsync(process, family);
+            if (code is null && !await family.EndAsync(stopTime))
+            {
+                terminal.Report("a process of the command cannot be killed; it may belong to another user");
+            }
+
+            // Without Linux, only the guard reaches the rest of the command's process group.
+            if (code is not null || OperatingSystem.IsLinux())
+            {
+                guard?.Dismiss();
+            }
+
+            return code;
+        }
+        finally
+        {
+            _started.TrySetCanceled();
+            Array.ForEach(handlers, static handler => handler.Dispose());
+        }
+    }
+
+    private void Configure(ProcessStartInfo start)
+    {
+        start.Environment["DISTSTORE_FENCING_TOKEN"] = lease.FencingToken.ToString();
+        if (!OperatingSystem.IsWindows())
+        {
+            start.StartDetached = true;
+            start.StandardInputHandle = Console.OpenStandardInputHandle();
+            start.StandardOutputHandle = Console.OpenStandardOutputHandle();
+            start.StandardErrorHandle = Console.OpenStandardErrorHandle();
+        }
+    }
+
+    private async Task<int?> WaitAsync(Process process, ProcessFamily family)
+    {
+        await process.WaitForExitAsync(lease.Lost).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!process.HasExited)
+        {
+            return null;
+        }
+
+        // A shell ends before its workers do, and starts those in the background without SIGINT.
+        ProcessExitStatus status = await process.WaitForExitStatusAsync();
+        if (_isAskedToEnd || status.Signal is not null)
+        {
+            if (!_isTerminated)
+            {
+                family.Send(Signal.Terminate);
+            }
+
+            await family.WaitForEndAsync(lease.Lost);
+        }
+
+        return lease.IsHeld ? status.ExitCode : null;
+    }
+
+    private PosixSignalRegistration[] HandleSignals()
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            return [];
+        }
+
+        // Ctrl-Z would stop only this program, and so end the lease under the command.
+        Signal[] signals = [.. EndingSignals, .. OwnSignals, Signal.HangUp];
+        return
+        [
+            PosixSignalRegistration.Create(PosixSignal.SIGTSTP, static context => context.Cancel = true),
+            .. signals.Select(signal => PosixSignalRegistration.Create((PosixSignal)signal, context =>
+                {
+                    context.Cancel = true;
+                    PassOn(signal);
+                })),
+        ];
+    }
+
+    private void PassOn(Signal signal)
+    {
+        _isAskedToEnd |= EndingSignals.Contains(signal);
+        _isTerminated |= signal == Signal.Terminate;
+        _ = _started.Task.ContinueWith(
+            started => Send(started.Result.FirstId, started.Result.Family),
+            CancellationToken.None,
+            TaskContinuationOptions.OnlyOnRanToCompletion | TaskContinuationOptions.ExecuteSynchronously,
+            TaskScheduler.Default
+        );
+
+        void Send(int firstId, ProcessFamily family)
+        {
+            if (OwnSignals.Contains(signal))
+            {
+                ProcessFamily.Send(firstId, signal);
+            }
+            else
+            {
+                family.Send(signal);
+            }
+        }
+    }
+}
