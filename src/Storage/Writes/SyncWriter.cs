@@ -83,6 +83,9 @@ internal sealed class SyncWriter(RecentWrites recent, TableWriter table, WriteBe
         }
 
         Publish(state.AfterPage(after, page));
+
+        // A sync writes each key once, so waiting saves nothing. This way, RocksDB works while the next pages arrive.
+        _ = disk.NextFoldThrough(recent.Stamp);
         return PageOutcome.Written;
     }
 
