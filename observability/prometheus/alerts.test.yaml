@@ -204,3 +204,21 @@ tests:
             exp_annotations:
               summary: 89% of Data:MaxBytes are in use
               description: "At 100%, writes get 507 or OOM. Runbook: docs/runbooks/alerts.md#diststorequotanearlyused"
+
+  - name: a gateway and a cache node without processor time
+    interval: 1m
+    input_series:
+      - series: diststore_processor_lacking{cluster="main", instance="gateway"}
+        values: 1x5
+      - series: diststore_processor_lacking{cluster="main", instance="web"}
+        values: 1x5
+      - series: diststore_role{cluster="main", instance="web", node="web", role="cache"}
+        values: 1x5
+    alert_rule_test:
+      - alertname: DiststoreLacksProcessorTime
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {cluster: main, instance: gateway, severity: warning}
+            exp_annotations:
+              summary: gateway waits for a processor much longer than it runs
+              description: "Runbook: docs/runbooks/alerts.md#diststorelacksprocessortime"

@@ -34,6 +34,7 @@ internal static class CommandLine
         ("cluster", static shared => new ShowClusterCommand(shared)),
         ("events", static shared => new EventsCommand(shared)),
         ("check", static shared => new CheckCommand(shared)),
+        ("slow", static shared => new SlowCommand(shared)),
         ("step-down", static shared => new StepDownCommand(shared)),
         ("maintenance", static shared => new MaintenanceCommand(shared)),
         ("force-election", static shared => new ForceElectionCommand(shared)),

@@ -37,7 +37,12 @@ internal sealed partial class StatsReporter(
             settings.Url,
             ProductVersion.Text,
             [.. AnsweringLinks.Select(static link => link.Name).Distinct().Order(StringComparer.Ordinal)],
-            [.. settings.CurrentWarnings.Append(nodes.Refusal).OfType<string>()],
+            [
+                .. settings
+                    .CurrentWarnings.Append(nodes.Refusal)
+                    .Append(ProcessorShortage.OfProcess.Warning)
+                    .OfType<string>(),
+            ],
             IsReady: nodes.NotReadyReason is null,
             settings.ComparedLimits
         );

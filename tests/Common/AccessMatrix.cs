@@ -105,6 +105,7 @@ internal static class AccessMatrix
         new("GET /v1/cluster", "read", "/v1/cluster"),
         new("GET /v1/access", "read", "/v1/access"),
         new("GET /v1/time", "read", "/v1/time"),
+        new("GET /v1/slow", "read", "/v1/slow", TakesPrefixes: false),
         new("GET /v1/events", "read", "/v1/events", TakesPrefixes: false),
         new("GET /metrics", "metrics", "/metrics"),
         new("GET /v1/activity", "read", "/v1/activity", TakesPrefixes: false),

@@ -52,13 +52,8 @@ internal sealed class ApplyCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        // With config/shop, the file Db would become config/shopDb, and --prune would empty config/shopping/.
         string prefix = parsed.GetRequiredValue(_prefix);
-        if (prefix is not [.., '/' or ':' or '.'])
-        {
-            throw new UsageException($"--prefix must end with a slash, a colon or a dot, such as '{prefix}/'");
-        }
-
+        SourceFolder.CheckPrefix(prefix);
         NoteBody note = _message.NoteOf(parsed);
         var folder = new SourceFolder(parsed.GetRequiredValue(_source), prefix);
         bool prunes = parsed.GetValue(_prune);
@@ -69,7 +64,7 @@ internal sealed class ApplyCommand : ClusterCommand
 
         note = parsed.GetValue(_dryRun)
             ? note
-            : await Checkout.DescribeAsync(Terminal, folder.RealPath, note, cancellationToken);
+            : await Checkout.DescribeAsync(Terminal, folder, note, cancellationToken);
 
         // The deployments are read before the entries. So a deployment in between refuses this one.
         DeploymentsResponse deployments = await client.Histories.ReadDeploymentsAsync(

@@ -92,14 +92,25 @@ internal sealed class HistoryCommand : ClusterCommand
             throw new UsageException("--deployments cannot be combined with --forget or --diff");
         }
 
-        DeploymentsResponse list = await Deployments.ReadAsync(client, _keys.Select(parsed).Text, cancellationToken);
-        if (list.Deployments is [])
+        (string text, bool isKey) = _keys.Select(parsed);
+        DeploymentBody[] deployments = (await Deployments.ReadAsync(client, text, cancellationToken)).Deployments;
+        if (isKey)
+        {
+            HistoryResponse history = await _keys.ReadAsync(client, parsed, cancellationToken);
+            HashSet<string?> ids =
+            [
+                .. history.Keys.SelectMany(static key => key.Records).Select(static record => record.Deployment),
+            ];
+            deployments = Array.FindAll(deployments, deployment => ids.Contains(deployment.Id));
+        }
+
+        if (deployments is [])
         {
             Terminal.Report("no deployment of these keys is recorded");
             return ExitCode.Negative;
         }
 
-        await Deployments.PrintAsync(list.Deployments, Terminal, OutputOf(parsed));
+        await Deployments.PrintAsync(deployments, Terminal, OutputOf(parsed));
         return ExitCode.Success;
     }
 

@@ -129,7 +129,7 @@ internal sealed class ImportCommand : ClusterCommand
             using var progress = new ProgressLine(Terminal);
             await import.RunAsync(progress, cancellationToken);
         }
-        catch (Exception e) when (Failures.Of(e) is { } failure)
+        catch (Exception e) when (Failures.Of(e) is { } failure && (e is not UsageException || import.StoredCount > 0))
         {
             Terminal.Report(
                 $"{failure.Message}; at least {import.StoredCount} keys were imported. To import all, repeat the command"

@@ -70,7 +70,7 @@ internal sealed class LockCommand : ClusterCommand
         await using DiststoreLease? lease = await AcquireAsync(client, parsed, term, cancellationToken);
         if (lease is null)
         {
-            Terminal.Report("another process holds the lock");
+            Terminal.Report("another process holds the lock, or has left it taken with --hold");
             return ExitCode.LockHeld;
         }
 

@@ -54,20 +54,27 @@ internal sealed class RollbackCommand : ClusterCommand
             throw new UsageException("--message needs --prefix, because the rollback of one key is no deployment");
         }
 
+        if (!isKey && !isTime && text != "")
+        {
+            SourceFolder.CheckPrefix(text);
+        }
+
         // Deployments, entries and histories are read in this order. So a change in between refuses the write.
         DeploymentsResponse? deployments = isKey ? null : await Deployments.ReadAsync(client, text, cancellationToken);
-        DeploymentBody[]? undone = isKey || isTime ? null : Deployments.After(deployments!.Deployments, text, to);
         Dictionary<string, DiststoreEntry> current = isKey
             ? (await client.GetSnapshotAsync([text], options: null, cancellationToken))
                 .OfType<DiststoreEntry>()
                 .ToDictionary(static entry => entry.Key)
             : await Difference.ReadAsync(client, text, cancellationToken);
-        var past = new PastStates(await _keys.ReadAsync(client, parsed, cancellationToken), current);
-        Dictionary<string, EntryBody?> states = undone switch
+        HistoryResponse history = await _keys.ReadAsync(client, parsed, cancellationToken);
+        UndoneDeployments? undone =
+            isKey || isTime ? null : UndoneDeployments.Select(deployments!.Deployments, history, text, to);
+        var past = new PastStates(history, current);
+        Dictionary<string, EntryBody?> states = (isTime, isKey) switch
         {
-            null => isTime ? past.AtTime(to!) : past.AtVersion(text, to),
-            [] => [],
-            _ => past.BeforeDeployments(undone, Terminal),
+            (true, _) => past.AtTime(to!),
+            (_, true) => past.AtVersion(text, to),
+            _ => undone is null ? [] : past.BeforeDeployments(undone, Terminal),
         };
         var difference = new Difference(
             current,
@@ -95,7 +102,11 @@ internal sealed class RollbackCommand : ClusterCommand
             }
         }
 
-        note = new NoteBody(note.Message, Subject: to is null ? $"rollback of {undone?[0].Id}" : $"rollback to {to}");
+        note = note with
+        {
+            Subject = to is null ? $"rollback of {undone?.FirstId}" : $"rollback to {to}",
+            Undoes = undone?.FirstId,
+        };
         await difference.WriteAsync(client, isKey ? null : new(text, deployments!.After, note), cancellationToken);
         return ExitCode.Success;
     }

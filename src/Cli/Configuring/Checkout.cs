@@ -9,21 +9,19 @@ namespace Diststore.Cli.Configuring;
 /// <summary>The git checkout that has a folder.</summary>
 internal static class Checkout
 {
-    /// <summary>The name of git's own folder, or of the file that points to it.</summary>
-    public const string GitName = ".git";
-
     /// <summary>Returns the top folder of the checkout; null outside of one.</summary>
     public static string? FindTop(string? folder) =>
-        folder is null || Path.Exists(Path.Combine(folder, GitName)) ? folder : FindTop(Path.GetDirectoryName(folder));
+        folder is null || Path.Exists(Path.Combine(folder, ".git")) ? folder : FindTop(Path.GetDirectoryName(folder));
 
     /// <summary>Adds the commit of a folder to a note. If git fails, reports that, and returns the note as it is.</summary>
     public static async Task<NoteBody> DescribeAsync(
         Terminal terminal,
-        string folder,
+        SourceFolder source,
         NoteBody note,
         CancellationToken cancellationToken
     )
     {
+        string folder = source.RealPath;
         if (FindTop(folder) is null)
         {
             return note;
@@ -59,6 +57,7 @@ internal static class Checkout
                 "--ignored",
                 "--",
                 ".",
+                .. source.LinkedOutside.Select(static path => $":(literal){path}"),
                 ":(exclude,glob)**/.*",
                 ":(exclude,glob)**/.*/**",
             ];

@@ -1,6 +1,7 @@
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
+using Diststore.Core.Model.History;
 
 namespace Diststore.Cli.Configuring;
 
@@ -96,9 +97,14 @@ internal sealed class Difference
     /// <summary>Names the changes that no rollback could undo.</summary>
     public void ReportFinalChanges(Terminal terminal, string[] historyPrefixes)
     {
-        foreach (
-            var group in Changes.GroupBy(change => change.FindWhyFinal(historyPrefixes), static change => change.Key)
-        )
+        List<(string? Reason, string Key)> reasons = [];
+        foreach (List<KeyChange> changes in _transactions)
+        {
+            long room = HistoryIndex.MaxBatchBytes;
+            changes.ForEach(change => reasons.Add((change.FindWhyFinal(historyPrefixes, ref room), change.Key)));
+        }
+
+        foreach (IGrouping<string?, string> group in reasons.GroupBy(static one => one.Reason, static one => one.Key))
         {
             if (group.Key is { } reason)
             {
@@ -155,7 +161,8 @@ internal sealed class Difference
         }
         catch (Exception e) when (written > 0 && Failures.Of(e) is { } failure)
         {
-            throw Failures.Incomplete(failure, $"the first {written} keys were written; repeat the command", e);
+            string advice = failure.Code == ExitCode.Negative ? "" : "; repeat the command";
+            throw Failures.Incomplete(failure, $"the first {written} keys were written{advice}", e);
         }
     }
 }

@@ -20,7 +20,9 @@ internal sealed record KeyChange(string Key, DiststoreEntry? Current, FileEntry?
     private ReadOnlySpan<byte> CurrentValue => Current is null || IsCollection ? [] : Current.Value.Span;
 
     /// <summary>Returns why no rollback could undo the change; null if one can.</summary>
-    public string? FindWhyFinal(string[] historyPrefixes)
+    /// <param name="historyPrefixes">The keys that have a history.</param>
+    /// <param name="room">The bytes that the history can still keep of this transaction.</param>
+    public string? FindWhyFinal(string[] historyPrefixes, ref long room)
     {
         if (!historyPrefixes.Any(prefix => Key.StartsWith(prefix, StringComparison.Ordinal)))
         {
@@ -32,7 +34,13 @@ internal sealed record KeyChange(string Key, DiststoreEntry? Current, FileEntry?
             return "collections and very long keys have no history";
         }
 
-        return CurrentValue.Length > HistoryIndex.MaxValueBytes ? "a history keeps no value above 1 MiB" : null;
+        if (CurrentValue.Length > HistoryIndex.MaxValueBytes)
+        {
+            return "a history keeps no value above 1 MiB";
+        }
+
+        room -= CurrentValue.Length;
+        return room < 0 && Current is not null ? "a history keeps at most 32 MiB of one transaction" : null;
     }
 
     public void AddTo(DiststoreTransaction transaction)

@@ -34,20 +34,18 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
     /// Returns the states before some deployments, of the keys that these have changed. Refuses if another write has
     /// changed such a key since. Reports the other keys that have changed since, and stay.
     /// </summary>
-    public Dictionary<string, EntryBody?> BeforeDeployments(DeploymentBody[] undone, Terminal terminal)
+    public Dictionary<string, EntryBody?> BeforeDeployments(UndoneDeployments undone, Terminal terminal)
     {
-        HashSet<string?> ids = [.. undone.Select(static deployment => deployment.Id)];
-        DeploymentBody first = undone[^1];
         List<string> conflicts = [];
         List<string> others = [];
         foreach (KeyHistoryBody key in history.Keys)
         {
-            int oldest = Array.FindLastIndex(key.Records, record => ids.Contains(record.Deployment));
-            if (key.Records.Take(oldest).Any(record => !ids.Contains(record.Deployment)))
+            int newest = Array.FindIndex(key.Records, undone.HasMade);
+            if (newest > 0 && !IsCurrent(key.Key, key.Records[newest - 1].Former))
             {
                 conflicts.Add(key.Key);
             }
-            else if (oldest < 0 && key.Records is [var last, ..] && SequenceOf(last.Version) > SequenceOf(first.Id))
+            else if (newest < 0 && key.Records is [var last, ..] && undone.Precedes(last))
             {
                 others.Add(key.Key);
             }
@@ -60,11 +58,16 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
             );
         }
 
-        // A key whose history is complete only from the deployment's own time on may have lost its record.
+        // A key whose history is complete only from the deployment's own time on may have lost its record, unless all
+        // records are found. So a busy key that no deployment has changed refuses nothing.
+        bool hasAll = history.Keys.Sum(key => key.Records.LongCount(undone.HasMade)) == undone.Changes;
         Dictionary<string, EntryBody?> states = Before(
-            key => key.Records.LastOrDefault(record => ids.Contains(record.Deployment)),
-            first.Time,
-            key => key.CompleteSince >= first.Time && key.CompleteSince > history.CompleteSince
+            key => key.Records.LastOrDefault(undone.HasMade),
+            undone.Time,
+            key =>
+                key.CompleteSince >= undone.Time
+                && key.CompleteSince > history.CompleteSince
+                && (!hasAll || key.Records.Any(undone.HasMade))
         );
         if (others is not [])
         {
@@ -134,8 +137,6 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
     public static CommandFailedException Refusal(string reason) =>
         new(ExitCode.Negative, $"nothing was changed: {reason}");
 
-    private static long SequenceOf(string version) => EntryVersion.Parse(version).Position!.Value.Sequence;
-
     private static CommandFailedException Forbidden(string key) =>
         new(
             ExitCode.Refused,
@@ -192,6 +193,15 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
             : throw Refusal($"the history does not have that state of {unknown.Count} keys: {names}");
     }
 
+    // True if a change by hand was taken back. A long value is not at hand, and so counts as different.
+    private bool IsCurrent(string key, EntryBody? state) =>
+        state is null or { Value: not null }
+        && !new KeyChange(
+            key,
+            current.GetValueOrDefault(key),
+            state is null ? null : new(key, state.Value, state.ContentType, state.ExpiresAt)
+        ).Differs;
+
     private bool HasExpired(EntryBody former) => former.ExpiresAt <= history.Now;
 
     private EntryBody? StateOf(EntryBody? former) => former is null || HasExpired(former) ? null : former;
@@ -203,7 +213,9 @@ internal sealed class PastStates(HistoryResponse history, Dictionary<string, Dis
         {
             // A bare number may be the end of a version.
             return text is [.., >= '0' and <= '9']
-                ? throw new UsageException($"'{text}' is neither a version, such as 3-1042, nor a time, such as 10m")
+                ? throw new UsageException(
+                    $"'{text}' is not a time, such as 10m, or a version or a deployment's id from 'history', such as 3-1042"
+                )
                 : history.Now - Durations.Parse(text);
         }
 

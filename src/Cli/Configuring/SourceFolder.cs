@@ -1,6 +1,4 @@
 using System.Text;
-using System.Text.Encodings.Web;
-using System.Text.Json;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
@@ -24,8 +22,13 @@ internal sealed class SourceFolder
     {
         Require(Directory.Exists(folder), folder, "is not a folder");
         _prefix = prefix;
-        RealPath = Resolve(Path.Combine(Environment.CurrentDirectory, folder));
-        _top = Checkout.FindTop(RealPath) ?? RealPath;
+        RealPath = Resolve(Path.Combine(Environment.CurrentDirectory, folder), out string? checkoutOfLink);
+        _top = checkoutOfLink ?? Checkout.FindTop(RealPath) ?? RealPath;
+        if (checkoutOfLink is not null)
+        {
+            RequireInside(folder, RealPath);
+        }
+
         AddFolder(folder, RealPath, prefix, depth: 0);
     }
 
@@ -38,6 +41,19 @@ internal sealed class SourceFolder
     /// <summary>The files and folders whose names begin with a dot.</summary>
     public List<string> Skipped { get; } = [];
 
+    /// <summary>The targets of links that lie elsewhere in the checkout.</summary>
+    public HashSet<string> LinkedOutside { get; } = [];
+
+    /// <summary>Refuses a prefix such as config/shop, which would also select the keys of config/shopping/.</summary>
+    /// <exception cref="UsageException">The prefix does not end like a folder.</exception>
+    public static void CheckPrefix(string prefix)
+    {
+        if (prefix is not [.., '/' or ':' or '.'])
+        {
+            throw new UsageException($"--prefix must end with a slash, a colon or a dot, such as '{prefix}/'");
+        }
+    }
+
     /// <summary>Returns whether a key lies below a folder without files, such as a submodule that a clone lacks.</summary>
     public bool IsInEmptyFolder(string key) =>
         _emptyPrefixes.Exists(prefix => key.StartsWith(prefix, StringComparison.Ordinal));
@@ -45,9 +61,11 @@ internal sealed class SourceFolder
     /// <summary>Returns whether the file of a key would be skipped.</summary>
     public bool IsSkipped(string key) => $"/{key[_prefix.Length..]}".Contains("/.", StringComparison.Ordinal);
 
-    // A link's ".." leaves the folder that the path has really reached, so Path.GetFullPath would be wrong.
-    private static string Resolve(string path)
+    // A link's ".." leaves the folder that the path has really reached, so Path.GetFullPath would be wrong. Also
+    // returns the top of the first checkout in which it has followed a link.
+    private static string Resolve(string path, out string? checkoutOfLink)
     {
+        checkoutOfLink = null;
         string real = "";
         var rest = new Stack<string>();
         Enter(path);
@@ -58,6 +76,7 @@ internal sealed class SourceFolder
             {
                 links++;
                 Require(links <= MaxLinks, path, "is in a loop of links");
+                checkoutOfLink ??= Checkout.FindTop(real);
                 Enter(target);
             }
             else
@@ -80,44 +99,16 @@ internal sealed class SourceFolder
         }
     }
 
-    private static byte[] ToStrictJson(string text)
-    {
-        byte[] json = Encoding.UTF8.GetBytes(text);
-        try
-        {
-            JsonDocument.Parse(json).Dispose();
-            return json;
-        }
-        catch (JsonException)
-        {
-            // It has comments or trailing commas, which .NET allows in settings, and other programs refuse.
-            using JsonDocument lenient = JsonDocument.Parse(json, ConfigurationValues.LenientJson);
-            using var strict = new MemoryStream();
-            var options = new JsonWriterOptions
-            {
-                Indented = true,
-                NewLine = "\n",
-                Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
-            };
-            using (var writer = new Utf8JsonWriter(strict, options))
-            {
-                lenient.WriteTo(writer);
-            }
-
-            return [.. strict.ToArray(), (byte)'\n'];
-        }
-    }
-
     private static FileEntry ReadFile(string path, string real, string key)
     {
-        Require(File.Exists(real), path, "is a link to nothing");
+        Require(File.Exists(real), path, "is a link to nothing, or has a name that is not UTF-8");
         Require(FileNames.IsRegularOrNew(real), path, "is not a regular file");
         const int MaxBytes = ImportPipeline.PutThresholdBytes;
         Require(new FileInfo(real).Length <= MaxBytes, path, $"has more than {MaxBytes} bytes");
         byte[] bytes = File.ReadAllBytes(real);
         if (key.EndsWith(JsonEnding, StringComparison.OrdinalIgnoreCase))
         {
-            byte[] json = ToStrictJson(ConfigurationValues.ReadJson(path, bytes));
+            byte[] json = StrictJson.Of(ConfigurationValues.ReadJson(path, bytes));
             return new FileEntry(key[..^JsonEnding.Length], json, MediaTypes.Json, ExpiresAt: null);
         }
 
@@ -187,15 +178,26 @@ internal sealed class SourceFolder
         }
     }
 
-    // Otherwise a pull request could make the job that deploys it print and store that job's secrets.
     private string Follow(string path, string link)
     {
-        string target = Resolve(link);
+        string target = Resolve(link, out _);
+        RequireInside(path, target);
+        if (!target.StartsWith(RealPath + Path.DirectorySeparatorChar, StringComparison.Ordinal))
+        {
+            LinkedOutside.Add(target);
+        }
+
+        return target;
+    }
+
+    // Otherwise a pull request could make the job that deploys it print and store that job's secrets, such as those in .git
+    // or .env. Kubernetes mounts its files through folders such as ..data.
+    private void RequireInside(string path, string target)
+    {
         string relative = Path.GetRelativePath(_top, target);
         bool isInside =
             !Path.IsPathRooted(relative)
-            && !relative.Split(Path.DirectorySeparatorChar).Any(static name => name is ".." or Checkout.GitName);
-        Require(isInside, path, $"is a link to something outside of {_top}, or in its {Checkout.GitName}");
-        return target;
+            && !relative.Split(Path.DirectorySeparatorChar).Any(static name => name is ".." or ['.', not '.', ..]);
+        Require(isInside, path, $"is a link to something outside of {_top}, or to a name that begins with a dot");
     }
 }

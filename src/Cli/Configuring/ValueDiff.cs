@@ -14,6 +14,8 @@ internal sealed class ValueDiff : Option<bool>
     // The time of a diff can grow with the square of the lines.
     private const int MaxLines = 20_000;
 
+    private const string NoLineFeed = "\0"; // no escaped text has it
+
     public ValueDiff()
         : base("--diff")
     {
@@ -38,19 +40,30 @@ internal sealed class ValueDiff : Option<bool>
             return $"{header}\n({before.Length} -> {after.Length} bytes, binary or too long for a diff)";
         }
 
-        // The library would show an empty line behind the last line feed.
-        bool endAlike = before is [] or [.., (byte)'\n'] && after is [] or [.., (byte)'\n'];
+        // A value of one line has no line feed, so its lack is marked only if the other value has one.
+        bool marksEnds =
+            before is [.., var lastBefore]
+            && after is [.., var lastAfter]
+            && (lastBefore == '\n') != (lastAfter == '\n');
         string diff = UnidiffRenderer.GenerateUnidiff(TextOf(before), TextOf(after), ignoreWhitespace: false);
 
         // In a unified diff, an empty file begins at line 0.
         diff = before is [] ? diff.Replace("\n@@ -1,0 ", "\n@@ -0,0 ", StringComparison.Ordinal) : diff;
         diff = after is [] ? diff.Replace(" +1,0 @@", " +0,0 @@", StringComparison.Ordinal) : diff;
-        return string.Join('\n', [header, .. diff.Split(['\r', '\n'], StringSplitOptions.RemoveEmptyEntries).Skip(2)]);
+        return string.Join('\n', [header, .. diff.Split(['\r', '\n'], StringSplitOptions.RemoveEmptyEntries).Skip(2)])
+            .Replace(NoLineFeed, "\n\\ No newline at end of file", StringComparison.Ordinal);
 
-        string TextOf(byte[] value) =>
-            EscapedText.ForTerminal(
-                Encoding.UTF8.GetString(endAlike && value is [_, _, ..] ? value.AsSpan(..^1) : value)
-            );
+        // The library would show an empty line behind the last line feed.
+        string TextOf(byte[] value)
+        {
+            string text = EscapedText.ForTerminal(Encoding.UTF8.GetString(value));
+            return text switch
+            {
+                [_, .., '\n'] => text[..^1],
+                [.., not '\n'] when marksEnds => text + NoLineFeed,
+                _ => text,
+            };
+        }
 
         string NameOf(FileEntry? state)
         {

@@ -27,6 +27,7 @@ namespace Diststore.Cli.Invocation;
 [JsonSerializable(typeof(RedisImportOutput))]
 [JsonSerializable(typeof(RestoreOutput))]
 [JsonSerializable(typeof(SettingBody))]
+[JsonSerializable(typeof(SlowResponse))]
 [JsonSerializable(typeof(TokenBody))]
 [JsonSerializable(typeof(VerifyOutput))]
 [JsonSerializable(typeof(WriteOutput))]

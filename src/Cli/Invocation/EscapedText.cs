@@ -23,7 +23,7 @@ internal static class EscapedText
 
     public static string Of(string text)
     {
-        bool needsEscaping = text.Any(static c => char.IsControl(c) || c == '\\');
+        bool needsEscaping = text.Any(static c => IsControl(c) || c == '\\');
         return needsEscaping ? Of(Encoding.UTF8.GetBytes(text)) : text;
     }
 
@@ -33,7 +33,7 @@ internal static class EscapedText
         var shown = new StringBuilder(text.Length);
         foreach (char character in text)
         {
-            if (char.IsControl(character) && character is not ('\n' or '\t'))
+            if (IsControl(character) && character is not ('\n' or '\t'))
             {
                 shown.Append(Of(character.ToString()));
             }
@@ -60,7 +60,7 @@ internal static class EscapedText
             }
 
             bool isText = Rune.DecodeFromUtf8(bytes, out Rune rune, out int length) == OperationStatus.Done;
-            if (isText && !Rune.IsControl(rune) && rune.Value != '\\')
+            if (isText && !IsControl(rune.Value) && rune.Value != '\\')
             {
                 line.Append(rune);
             }
@@ -77,6 +77,10 @@ internal static class EscapedText
 
         return line.ToString();
     }
+
+    // With the overrides of the direction of writing, which would reorder the rest of a line.
+    private static bool IsControl(int character) =>
+        character is < 0x20 or (>= 0x7F and < 0xA0) or (>= 0x202A and <= 0x202E) or (>= 0x2066 and <= 0x2069);
 
     private static StringBuilder Escape(StringBuilder line, byte value) =>
         value switch

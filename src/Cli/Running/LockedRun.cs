@@ -16,10 +16,8 @@ internal sealed class LockedRun(Terminal terminal, DiststoreLease lease, TimeSpa
 {
     private static readonly Signal[] EndingSignals = [Signal.Interrupt, Signal.Quit, Signal.Terminate];
 
-    // With SIGUSR1 and SIGUSR2. Only the first process expects these; they would kill the others.
-    private static readonly Signal[] OwnSignals = OperatingSystem.IsLinux()
-        ? [Signal.Alarm, (Signal)10, (Signal)12]
-        : [Signal.Alarm, (Signal)30, (Signal)31];
+    // SIGTSTP, or Ctrl-Z, would stop only this program, and so end the lease under the command.
+    private static readonly Signal Suspend = (Signal)(OperatingSystem.IsLinux() ? 20 : 18);
 
     private readonly TaskCompletionSource<(int FirstId, ProcessFamily Family)> _started = new();
     private volatile bool _isAskedToEnd;
@@ -29,7 +27,11 @@ internal sealed class LockedRun(Terminal terminal, DiststoreLease lease, TimeSpa
     public async Task<int?> RunAsync(string[] command)
     {
         ArgumentBytes.ReportInvalidVariables(terminal);
-        PosixSignalRegistration[] handlers = terminal.IsProcessConsole ? HandleSignals() : [];
+        PosixSignalRegistration[] handlers = UserCommand.Handle(
+            terminal,
+            [.. EndingSignals, .. UserCommand.OwnSignals, Signal.HangUp, Suspend],
+            PassOn
+        );
         try
         {
             using Guard? guard = handlers is not [] ? new Guard(stopTime) : null;
@@ -93,28 +95,13 @@ internal sealed class LockedRun(Terminal terminal, DiststoreLease lease, TimeSpa
         return lease.IsHeld ? status.ExitCode : null;
     }
 
-    private PosixSignalRegistration[] HandleSignals()
-    {
-        if (OperatingSystem.IsWindows())
-        {
-            return [];
-        }
-
-        // Ctrl-Z would stop only this program, and so end the lease under the command.
-        Signal[] signals = [.. EndingSignals, .. OwnSignals, Signal.HangUp];
-        return
-        [
-            PosixSignalRegistration.Create(PosixSignal.SIGTSTP, static context => context.Cancel = true),
-            .. signals.Select(signal => PosixSignalRegistration.Create((PosixSignal)signal, context =>
-                {
-                    context.Cancel = true;
-                    PassOn(signal);
-                })),
-        ];
-    }
-
     private void PassOn(Signal signal)
     {
+        if (signal == Suspend)
+        {
+            return;
+        }
+
         _isAskedToEnd |= EndingSignals.Contains(signal);
         _isTerminated |= signal == Signal.Terminate;
         _ = _started.Task.ContinueWith(
@@ -126,7 +113,7 @@ internal sealed class LockedRun(Terminal terminal, DiststoreLease lease, TimeSpa
 
         void Send(int firstId, ProcessFamily family)
         {
-            if (OwnSignals.Contains(signal))
+            if (!EndingSignals.Contains(signal))
             {
                 ProcessFamily.Send(firstId, signal);
             }

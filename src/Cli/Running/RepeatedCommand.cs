@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Runtime.InteropServices;
 using System.Threading.Channels;
 using Diststore.Cli.Invocation;
 
@@ -17,6 +18,8 @@ internal sealed class RepeatedCommand(Terminal terminal, string[] command)
         new BoundedChannelOptions(capacity: 1) { FullMode = BoundedChannelFullMode.DropOldest }
     );
 
+    private volatile int _runningId; // 0 between the runs
+
     /// <summary>Sets the standard input of the next run. Thread-safe.</summary>
     public void Offer(byte[] input) => _inputs.Writer.TryWrite(input);
 
@@ -25,6 +28,27 @@ internal sealed class RepeatedCommand(Terminal terminal, string[] command)
     public async Task RunAsync(CancellationToken cancellationToken)
     {
         ArgumentBytes.ReportInvalidVariables(terminal);
+        PosixSignalRegistration[] handlers = UserCommand.Handle(terminal, UserCommand.OwnSignals, PassOn);
+        try
+        {
+            await RepeatAsync(cancellationToken);
+        }
+        finally
+        {
+            Array.ForEach(handlers, static handler => handler.Dispose());
+        }
+    }
+
+    private void PassOn(Signal signal)
+    {
+        if (_runningId is > 0 and var id)
+        {
+            ProcessFamily.Send(id, signal);
+        }
+    }
+
+    private async Task RepeatAsync(CancellationToken cancellationToken)
+    {
         byte[] input = await _inputs.Reader.ReadAsync(cancellationToken);
         TimeSpan pause = FirstPause;
         for (bool isFirst = true; ; isFirst = false)
@@ -82,6 +106,7 @@ internal sealed class RepeatedCommand(Terminal terminal, string[] command)
             using Process process = UserCommand.Start(terminal, command, static start =>
                 start.RedirectStandardInput = true
             );
+            _runningId = process.Id;
             _ = FeedAsync(process.StandardInput.BaseStream, input, feeding);
             await process.WaitForExitAsync(end).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (!process.HasExited)
@@ -96,9 +121,13 @@ internal sealed class RepeatedCommand(Terminal terminal, string[] command)
         {
             return e.Message; // a deployment may be replacing the command
         }
+        finally
+        {
+            _runningId = 0;
+        }
     }
 
-    private static async Task FinishAsync(Process process)
+    private async Task FinishAsync(Process process)
     {
         using var finishTime = new CancellationTokenSource(FinishTime);
         await process.WaitForExitAsync(finishTime.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -107,7 +136,10 @@ internal sealed class RepeatedCommand(Terminal terminal, string[] command)
             var family = new ProcessFamily(process.Id);
             family.Send(Signal.Terminate);
             using var endTime = new CancellationTokenSource(FinishTime * 0.8);
-            await family.WaitForEndAsync(endTime.Token);
+            if (!await family.WaitForEndAsync(endTime.Token))
+            {
+                terminal.Report($"{command[0]} has not ended after SIGTERM, and goes on as the process {process.Id}");
+            }
         }
     }
 }

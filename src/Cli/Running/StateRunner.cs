@@ -16,12 +16,15 @@ internal sealed class StateRunner(Terminal terminal, string[] command, WatchOpti
     // A copy is only the second choice, because its pages may show a part of a transaction.
     private static readonly TimeSpan PrimaryWait = TimeSpan.FromSeconds(2);
 
-    // A node drops its copy when a key changes, and a start in a later outage needs one.
-    private static readonly TimeSpan CopyInterval = TimeSpan.FromSeconds(5);
+    // A node drops its copy when a key changes, and a start in a later outage needs one. So each change is followed by a
+    // read, and by another one after the staleness bound. The later reads are for a node that has restarted.
+    private static readonly TimeSpan SettleTime = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan CopyInterval = TimeSpan.FromSeconds(10);
 
     private readonly RepeatedCommand _command = new(terminal, command);
     private readonly KeySelection _selection = KeySelection.Of(watch.Prefix ?? "");
     private readonly Lock _lock = new();
+    private volatile TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private bool _hasState; // Guarded by _lock.
 
     /// <summary>Runs until it is canceled. After the first state, it waits through an outage of any length.</summary>
@@ -75,16 +78,24 @@ internal sealed class StateRunner(Terminal terminal, string[] command, WatchOpti
 
     private async Task ReadCopiesAsync(DiststoreClient client, CancellationToken cancellationToken)
     {
-        for (TimeSpan pause = PrimaryWait; ; pause = CopyInterval)
+        for (TimeSpan pause = PrimaryWait; ; )
         {
-            await Task.Delay(pause, cancellationToken);
+            await _changed
+                .Task.WaitAsync(pause, cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
+            pause = _changed.Task.IsCompleted ? SettleTime : CopyInterval;
+            _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
             try
             {
                 Offer(await ReadCopyAsync(client, cancellationToken), isCopy: true);
             }
-            catch (DiststoreUnavailableException) when (Volatile.Read(ref _hasState))
+            catch (DiststoreUnavailableException e)
             {
-                // FollowAsync reports the outage.
+                if (!Volatile.Read(ref _hasState))
+                {
+                    terminal.Report($"there is no copy, so the command waits for the cluster: {Failures.MessageOf(e)}");
+                }
             }
         }
     }
@@ -110,6 +121,7 @@ internal sealed class StateRunner(Terminal terminal, string[] command, WatchOpti
     private Task PublishAsync(IEnumerable<DiststoreEntry> entries)
     {
         Offer(entries, isCopy: false);
+        _changed.TrySetResult();
         return Task.CompletedTask;
     }
 

@@ -12,6 +12,7 @@ internal static partial class UserCommand
     private const int SignalPipe = 13;
     private const int NoSuchFile = 2; // ENOENT
     private const int UnknownFormat = 8; // ENOEXEC
+    private const int NoPermission = 13; // EACCES
     private const int MayExecute = 1; // X_OK
 
     // .NET ignores SIGPIPE, and a command would inherit that, so its pipelines would never end. It inherits no handler.
@@ -20,6 +21,20 @@ internal static partial class UserCommand
         _ = SetHandler(SignalPipe, handler: 0); // .NET handles no signal that is ignored
         return PosixSignalRegistration.Create((PosixSignal)SignalPipe, static context => context.Cancel = true);
     });
+
+    /// <summary>SIGALRM, SIGUSR1 and SIGUSR2. Only a command's first process expects these; they would kill the others.</summary>
+    public static Signal[] OwnSignals { get; } =
+        OperatingSystem.IsLinux() ? [Signal.Alarm, (Signal)10, (Signal)12] : [Signal.Alarm, (Signal)30, (Signal)31];
+
+    /// <summary>Calls a handler in place of the effect of some signals on this program, until the results are disposed of.</summary>
+    public static PosixSignalRegistration[] Handle(Terminal terminal, Signal[] signals, Action<Signal> handler) =>
+        !terminal.IsProcessConsole || OperatingSystem.IsWindows()
+            ? []
+            : Array.ConvertAll(signals, signal => PosixSignalRegistration.Create((PosixSignal)signal, context =>
+                {
+                    context.Cancel = true;
+                    handler(signal);
+                }));
 
     /// <summary>Starts a command, with this program's environment and standard streams.</summary>
     /// <exception cref="CommandFailedException">It cannot be started.</exception>
@@ -61,9 +76,10 @@ internal static partial class UserCommand
     private static string Find(Terminal terminal, string name)
     {
         string[] folders = name.Contains('/') ? [""] : (terminal.Variables("PATH") ?? DefaultSearchPath).Split(':');
-        string[] files = [.. folders.Select(folder => Path.Combine(folder, name)).Where(File.Exists)];
-        string? file = Array.Find(files, static file => CheckAccess(file, MayExecute) == 0) ?? files.FirstOrDefault();
-        return Path.Combine(Environment.CurrentDirectory, file ?? throw new Win32Exception(NoSuchFile));
+        string[] found = [.. folders.Select(folder => Path.Combine(folder, name)).Where(Path.Exists)];
+        string file = Array.Find(found, static path => File.Exists(path) && CheckAccess(path, MayExecute) == 0)
+            ?? throw new Win32Exception(found is [] ? NoSuchFile : NoPermission);
+        return Path.IsPathRooted(file) ? file : Path.Combine(Environment.CurrentDirectory, file);
     }
 
     [LibraryImport("libc", EntryPoint = "signal")]

@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Diststore.Cli.Configuring;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
 
@@ -9,6 +10,11 @@ namespace Diststore.Cli.Transfer;
 /// <summary>Converts the JSON array of <c>consul kv export</c>, or of <c>/v1/kv/?recurse</c>, to the lines of an export.</summary>
 internal static class ConsulExport
 {
+    private static readonly HashSet<string> Members = new(
+        ["key", "value", "flags", "namespace", "partition", "session", "lockIndex", "createIndex", "modifyIndex"],
+        StringComparer.OrdinalIgnoreCase
+    );
+
     /// <summary>Returns a line for each entry. It is blank for the marker of a folder. Flags are left out.</summary>
     /// <exception cref="UsageException">The file is no such array.</exception>
     public static Queue<byte[]> ToLines(Stream file, Action<string> warn)
@@ -25,16 +31,17 @@ internal static class ConsulExport
         catch (Exception e)
             when (e is JsonException or InvalidOperationException or FormatException or ArgumentException)
         {
-            throw new UsageException($"the file begins like one of 'consul kv export', but is invalid: {e.Message}");
+            string reason = e is ArgumentException ? "an entry has a member twice, such as key and Key" : e.Message;
+            throw new UsageException($"the file begins like one of 'consul kv export', but is invalid: {reason}");
         }
     }
 
     private static ConsulEntry Read(JsonNode? entry)
     {
         // An array of other entries, such as an export in brackets, must not empty its keys.
-        if (entry is not JsonObject members || !members.ContainsKey("value") || members.ContainsKey("contentType"))
+        if (entry is not JsonObject members || !members.All(static member => Members.Contains(member.Key)))
         {
-            throw new FormatException("each entry needs the members key and value, and has no contentType");
+            throw new FormatException("each entry has a key and a value, and no members that Consul lacks");
         }
 
         return new(
@@ -90,21 +97,23 @@ internal static class ConsulExport
             EntryJson.Line(json =>
             {
                 json.WriteString("key", key);
-                json.WriteBase64String("value", value);
-                json.WriteString("contentType", IsObject(value) ? MediaTypes.Json : MediaTypes.Of(value));
+                byte[]? asObject = AsObject(value);
+                json.WriteBase64String("value", asObject ?? value);
+                json.WriteString("contentType", asObject is null ? MediaTypes.Of(value) : MediaTypes.Json);
             })
         );
     }
 
-    private static bool IsObject(byte[] value)
+    private static byte[]? AsObject(byte[] value)
     {
         try
         {
-            return ConfigurationValues.ReadJson(name: "", value).AsSpan().TrimStart() is ['{', ..];
+            string text = ConfigurationValues.ReadJson(name: "", value);
+            return text.AsSpan().TrimStart() is ['{', ..] ? StrictJson.Of(text) : null;
         }
         catch (FormatException)
         {
-            return false; // such as a template
+            return null; // such as a template
         }
     }
 

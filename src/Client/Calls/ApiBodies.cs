@@ -177,7 +177,8 @@ internal sealed record NoteBody(
     string? Commit = null,
     string? Author = null,
     string? Subject = null,
-    bool? Uncommitted = null
+    bool? Uncommitted = null,
+    string? Undoes = null
 );
 
 internal sealed record DeploymentPartBody(
@@ -186,6 +187,36 @@ internal sealed record DeploymentPartBody(
     NoteBody Note,
     string? Id = null,
     bool More = false
+);
+
+internal sealed record SlowResponse(
+    string Primary,
+    string? OtherMaster,
+    WriteTimesBody? Writes,
+    SlowCommandBody[] Commands
+);
+
+// The times are in milliseconds. Largest and BusiestStep name one of them.
+internal sealed record WriteTimesBody(
+    double Queue,
+    double Evaluation,
+    double Disk,
+    double OtherMaster,
+    string Largest,
+    string BusiestStep
+);
+
+internal sealed record SlowCommandBody(
+    DateTimeOffset Time,
+    string Name,
+    string? Key,
+    string? Token,
+    string? Client,
+    string? Process,
+    long Runs,
+    long Milliseconds,
+    long Waited,
+    bool Running
 );
 
 internal sealed record ElementsResponse(string Version, long Length, JsonElement[] Elements);

@@ -31,6 +31,7 @@ namespace Diststore.Client;
 [JsonSerializable(typeof(ProblemResponse))]
 [JsonSerializable(typeof(ReadRequest))]
 [JsonSerializable(typeof(ReadResponse))]
+[JsonSerializable(typeof(SlowResponse))]
 [JsonSerializable(typeof(TransactionRequest))]
 [JsonSerializable(typeof(TransactionResponse))]
 [JsonSerializable(typeof(decimal))] // for OperationBody.Ttl

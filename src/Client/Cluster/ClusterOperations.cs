@@ -150,6 +150,15 @@ public class ClusterOperations
         return _runner.RunJsonAsync(call, ApiJson.Default.EventsResponse, ParseEvents, cancellationToken);
     }
 
+    /// <summary>Returns what the primary spends its time on, for the command-line program.</summary>
+    internal Task<SlowResponse> GetSlowAsync(CancellationToken cancellationToken) =>
+        _runner.RunJsonAsync(
+            new Call("slow", HttpMethod.Get, "/v1/slow", RetryCondition.Always),
+            ApiJson.Default.SlowResponse,
+            static (body, _) => body,
+            cancellationToken
+        );
+
     /// <summary>Returns the access tokens and the cluster-wide settings, for the command-line program.</summary>
     internal Task<ConfigurationResponse> GetConfigurationAsync(CancellationToken cancellationToken)
     {

@@ -49,8 +49,12 @@ internal sealed class ConfigurationValues(string prefix, Action<Exception> repor
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException or DecoderFallbackException)
         {
-            // InvalidOperationException means that a string has an unpaired surrogate.
-            throw new FormatException($"{name} is not valid JSON: {e.Message}", e);
+            // The message of a JsonException can quote the rest of the value, and so its secrets. InvalidOperationException
+            // means that a string has an unpaired surrogate.
+            string place = e is JsonException json
+                ? $"see line {json.LineNumber + 1}, byte {json.BytePositionInLine + 1}"
+                : "it is not valid Unicode text";
+            throw new FormatException($"{name} is not valid JSON: {place}.");
         }
     }
 

@@ -23,6 +23,9 @@ public sealed record HostServices
     /// </summary>
     public Func<IReadOnlyList<string>> Warnings { get; init; } = static () => [];
 
+    /// <summary>Returns a problem if the process lacks processor time. It counts only for a master. Thread-safe.</summary>
+    public Func<string?> ProcessorWarning { get; init; } = static () => null;
+
     /// <summary>Returns the problems that every node knows. A status names them once. Thread-safe.</summary>
     public Func<IReadOnlyList<string>> ClusterWarnings { get; init; } = static () => [];
 

@@ -26,6 +26,7 @@ internal sealed class NodeInstruments
     private readonly KeyValuePair<string, object?> _nodeTag;
     private readonly Counter<long>? _batches;
     private readonly Counter<long>? _writes;
+    private readonly Counter<double>? _writeTime;
     private readonly Counter<long>? _expiredEntries;
     private readonly Counter<long>? _evictedEntries;
     private readonly Counter<long>? _requeuedPops;
@@ -44,6 +45,11 @@ internal sealed class NodeInstruments
         Meter = meters?.CreateFor(node, MeterName);
         _batches = Counter("diststore.batches.ordered", "{batch}", "Batches ordered as the primary.");
         _writes = Counter("diststore.writes", "{write}", "Writes answered as the primary, by outcome.");
+        _writeTime = Meter?.CreateCounter<double>(
+            "diststore.write.time",
+            "s",
+            "The time of all writes at the primary, by part."
+        );
         _expiredEntries = Counter(
             "diststore.entries.expired",
             "{entry}",
@@ -86,6 +92,8 @@ internal sealed class NodeInstruments
 
     /// <summary>Counts the reply to a write, as the primary.</summary>
     public void WriteAnswered(WriteOutcome status) => _writes?.Add(1, _nodeTag, OutcomeTagOf(status));
+
+    public void WriteTimeSpent(string part, double seconds) => _writeTime?.Add(seconds, _nodeTag, new("part", part));
 
     public void EntriesExpired(int entries) => _expiredEntries?.Add(entries, _nodeTag);
 

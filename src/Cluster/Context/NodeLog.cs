@@ -218,9 +218,9 @@ internal static partial class NodeLog
     [LoggerMessage(
         63,
         LogLevel.Warning,
-        "A large command has held up all writes for {Time}; see SLOWLOG at its client's node. Large writes pause for {Pause}"
+        "A large command has held up all writes for {Time}: {Command}; see 'diststore slow'. Large writes pause for {Pause}"
     )]
-    public static partial void LargeWriteEnded(this ILogger log, TimeSpan time, TimeSpan pause);
+    public static partial void LargeWriteEnded(this ILogger log, TimeSpan time, string command, TimeSpan pause);
 
     [LoggerMessage(
         65,

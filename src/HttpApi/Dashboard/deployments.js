@@ -41,7 +41,7 @@ export function DeploymentNote({ note }) {
 
   // Each text is isolated, so that its direction of writing cannot reorder the others.
   const texts = parts.map((part, index) => html`${index > 0 && ' · '}<bdi>${part}</bdi>`);
-  return parts.length > 0 ? html`<p class="note">The client says: ${texts}</p>` : null;
+  return parts.length > 0 ? html`<p class="note">As reported by its client: ${texts}</p>` : null;
 }
 
 /** @param {{prefix: string}} props */

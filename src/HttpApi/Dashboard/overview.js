@@ -3,14 +3,15 @@
 import { html } from './vendor.js';
 import { processesOf, samples } from './feeds.js';
 import { NewestEvents, useEvents } from './events.js';
-import { HotKeys, KeyLink } from './hot.js';
+import { HotKeys } from './hot.js';
 import { ClusterMap } from './map.js';
 import { Nodes } from './nodes.js';
 import { Numbers } from './numbers.js';
 import { Queues } from './queues.js';
-import { bytes, count, exactTime, milliseconds, percent, since, withLocalTimes } from './format.js';
+import { bytes, count, percent, since, withLocalTimes } from './format.js';
 import { useDatabases } from './present.js';
 import { findingsOf, situationOf, withAbsent } from './situation.js';
+import { Slow } from './slow.js';
 
 export function Overview({ cluster: reported, stats }) {
   const events = useEvents();
@@ -45,7 +46,7 @@ export function Overview({ cluster: reported, stats }) {
           <p class="hint">What changed, and why.</p>
           <${NewestEvents} feed=${events} limit=${6} />
         </section>
-        <${SlowCommands} stats=${stats} />
+        <${Slow} />
       </div>
     </div>`;
 }
@@ -96,30 +97,4 @@ function Space({ cluster, stats }) {
         : figure('No quota', 'Data:MaxBytes is not set')
     }
     ${fullest && figure(bytes(fullest.disk.freeBytes), `free on the disk of ${fullest.name}`)}`;
-}
-
-function SlowCommands({ stats }) {
-  const commands = (stats?.processes ?? [])
-    .flatMap(process => process.redis?.slowCommands ?? [])
-    .sort((one, other) => new Date(other.time) - new Date(one.time));
-  if (commands.length === 0) return null;
-  return html`
-    <section class="card" aria-label="Slow commands">
-      <h2>Slow commands</h2>
-      <p class="hint">The latest of SLOWLOG, from all nodes and gateways.</p>
-      <table class="slow">
-        <thead><tr><th class="type">Time</th><th>Command</th><th>Key</th><th>Took</th></tr></thead>
-        <tbody>
-          ${commands.slice(0, 5).map(
-            command => html`
-            <tr>
-              <td class="soft type">${exactTime(command.time)}</td>
-              <td>${command.name.toUpperCase()}</td>
-              <td class="key">${command.key && html`<${KeyLink} name=${command.key} />`}</td>
-              <td>${milliseconds(command.milliseconds)}</td>
-            </tr>`,
-          )}
-        </tbody>
-      </table>
-    </section>`;
 }

@@ -4,12 +4,13 @@ using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Server.Access;
 using Diststore.Server.Calls;
+using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Endpoints;
 
 /// <summary><c>DELETE /v1/kv</c>: deletes all keys, or those with a prefix, in bounded batches.</summary>
-internal sealed class PrefixDeleteRoutes(PrefixDeleter deleter)
+internal sealed class PrefixDeleteRoutes(PrefixDeleter deleter, ServerOptions options)
 {
     private const int DefaultLimit = 10_000;
     private const int MaxLimit = 100_000;
@@ -74,7 +75,8 @@ internal sealed class PrefixDeleteRoutes(PrefixDeleter deleter)
             limit,
             context.GetClientGroup(),
             context.RequestAborted,
-            TokenPrincipal.NameOf(context)
+            TokenPrincipal.NameOf(context),
+            context.GetOrigin(options.Name)
         );
         byte[] body = JsonText.Serialize(new DeleteResponse(done.Deleted, done.HasMore));
         await ResponseWriter.WriteAsync(context, done.Result, requestedNode: null, (_, _) =>

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.HttpApi.Authorization;
@@ -20,7 +21,7 @@ namespace Diststore.HttpApi.Endpoints;
 
 /// <summary>
 /// <c>GET /v1/elements/{key}</c>, <c>/v1/queues</c> and <c>/v1/databases</c>: the data of Redis clients. Also
-/// <c>/v1/time</c>, which is the command TIME.
+/// <c>/v1/time</c>, which is the command TIME, and <c>/v1/slow</c>.
 /// </summary>
 internal sealed class RedisRoutes(ClusterCalls cluster)
 {
@@ -58,6 +59,11 @@ internal sealed class RedisRoutes(ClusterCalls cluster)
             await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, json);
         }
     }
+
+    public Task ShowSlowAsync(HttpContext context, RequestTarget target) =>
+        target.HasNoParameters(out string? problem)
+            ? RespondAsync(context, new ReadSlow())
+            : Problems.WriteBadRequestAsync(context, problem);
 
     public async Task ShowQueuesAsync(HttpContext context, RequestTarget target)
     {

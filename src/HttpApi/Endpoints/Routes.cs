@@ -77,6 +77,7 @@ internal static class Routes
         StatsRoutes stats = Create<StatsRoutes>(reads);
         reads.MapMethods("/v1/activity", GetOrHead, stats.ShowStatsAsync);
         reads.MapMethods("/v1/hot", GetOrHead, stats.ShowHotKeysAsync);
+        reads.MapMethods("/v1/slow", GetOrHead, redis.ShowSlowAsync);
         reads.MapMethods("/v1/databases", GetOrHead, redis.ShowDatabasesAsync);
         reads.MapMethods("/v1/events", GetOrHead, Create<EventRoutes>(reads).InvokeAsync);
     }

@@ -2,12 +2,13 @@ using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Responses;
 using Diststore.Server.Access;
 using Diststore.Server.Calls;
+using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Requests;
 
 /// <summary>Sends the write of an HTTP request, as its <c>Idempotency-</c> headers say. Thread-safe.</summary>
-internal sealed class IdempotentWriter(TransactionSender sender)
+internal sealed class IdempotentWriter(TransactionSender sender, ServerOptions options)
 {
     /// <summary>
     /// Sends the write until it has an outcome. A client that sends <c>Idempotency-Position</c> repeats the write
@@ -26,11 +27,7 @@ internal sealed class IdempotentWriter(TransactionSender sender)
             };
         }
 
-        if (TokenPrincipal.NameOf(context) is { } writer)
-        {
-            write = write with { Writer = writer };
-        }
-
+        write = write with { Writer = TokenPrincipal.NameOf(context), Origin = context.GetOrigin(options.Name) };
         bool isRepeatedByClient = token is not null && headers.ContainsKey(KnownHeaders.IdempotencyPosition);
         return sender.SendAsync(write, context.GetClientGroup(), context.RequestAborted, token, isRepeatedByClient);
     }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.IO.Pipelines;
 using System.Runtime.InteropServices;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Routing;
@@ -118,6 +119,10 @@ internal static class ResponseWriter
     /// <summary>Returns the client group of a request, see <see cref="AbandonedWrites"/>.</summary>
     public static object GetClientGroup(this HttpContext context) =>
         (TokenPrincipal.NameOf(context), context.Connection.RemoteIpAddress);
+
+    /// <summary>Returns the connection of a request, for the commands that it sends.</summary>
+    public static CommandOrigin GetOrigin(this HttpContext context, string process) =>
+        new($"{context.Connection.RemoteIpAddress}:{context.Connection.RemotePort}", process);
 
     private static ApiProblem ToProblem(HttpContext context, in WriteResult result) =>
         result.Outcome switch

@@ -33,6 +33,8 @@ internal sealed record ClientCommand(
     [property: Id(11)] TimeSpan? VisibilityTimeout = null
 ) : Command
 {
+    public override string Name => CommandContext.Option(Arguments[0]);
+
     public override string[] AllKeys =>
         QueuedCommands is null ? Keys : [.. Keys, .. QueuedCommands.SelectMany(static queued => queued.AllKeys)];
 

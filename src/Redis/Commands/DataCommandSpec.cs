@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Resp;
@@ -101,12 +102,13 @@ internal sealed record DataCommandSpec(
         string[] keys,
         int protocol,
         KeyScope? scope = null,
-        string? writer = null
+        string? writer = null,
+        CommandOrigin? origin = null
     )
     {
         CommandFlags flags = FlagsFor(keys);
         flags |= ReadsValuesWith?.Invoke(arguments) == true ? CommandFlags.ReadsValues : 0;
-        return new ClientCommand(arguments, keys, flags, protocol, scope) { Writer = writer };
+        return new ClientCommand(arguments, keys, flags, protocol, scope) { Writer = writer, Origin = origin };
     }
 
     /// <summary>

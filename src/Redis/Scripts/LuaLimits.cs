@@ -290,7 +290,11 @@ internal sealed class LuaLimits
     private void CheckTime()
     {
         TimeSpan now = _clock!.Read();
-        if (now > _tooCostlyAfter)
+        if (_clock.IsKilled)
+        {
+            StopAtLimit("an admin has sent SCRIPT KILL", LimitKind.Fixed);
+        }
+        else if (now > _tooCostlyAfter)
         {
             Stop(new TooCostlyException());
         }

@@ -28,7 +28,6 @@ internal sealed class ScriptCommands
         ScriptSpec("load", 3, CommandFlags.Write),
         ScriptSpec("exists", -3, CommandFlags.ReadAtPrimary),
         ScriptSpec("flush", -2, CommandFlags.Write),
-        ScriptSpec("kill", 2, CommandFlags.Write),
     ];
 
     // At most one for each thread that evaluates commands.
@@ -145,7 +144,7 @@ internal sealed class ScriptCommands
                 }
 
                 break;
-            case "FLUSH":
+            default: // FLUSH
                 bool hasValidOption =
                     context.Count == 2 || (context.Count == 3 && context.OptionAt(2) is "SYNC" or "ASYNC");
                 CommandContext.Require(hasValidOption, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
@@ -157,8 +156,6 @@ internal sealed class ScriptCommands
                 _ofQueries.Clear();
                 context.Reply.Ok();
                 break;
-            default:
-                throw new CommandException("NOTBUSY No scripts in execution right now.");
         }
     }
 }

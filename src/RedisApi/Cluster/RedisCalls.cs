@@ -1,6 +1,7 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Redis.Resp;
@@ -30,6 +31,17 @@ internal sealed class RedisCalls(
     {
         Reply<ListResult> reply = await RepeatAsync(() => Store.ListAsync(query), client);
         return reply.Value ?? throw Failure.NothingDone(reply.Refusal!.Text).ToException();
+    }
+
+    /// <summary>Stops the scripts that run long at the primary. Returns false if there is none.</summary>
+    public async ValueTask<bool> KillScriptsAsync(IWaitingClient client)
+    {
+        Reply<PipelineResult[]> reply = await RepeatAsync(
+            () => Store.QueryAsync(CommandRequest.Of(new KillScripts())),
+            client
+        );
+        PipelineResult[] results = reply.Value ?? throw Failure.NothingDone(reply.Refusal!.Text).ToException();
+        return results is [{ Results: [{ Reply: [> 0] }] }];
     }
 
     /// <summary>

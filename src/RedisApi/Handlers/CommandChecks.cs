@@ -113,7 +113,8 @@ internal static class CommandChecks
             keys,
             session.Replies.Protocol,
             scope,
-            session.User.TokenName
+            session.User.TokenName,
+            session.Origin
         );
         CommandContext.Require(
             mayBeLarge || !session.Services.IsLarge(command.Data),

@@ -21,7 +21,11 @@ internal sealed class FlushCommand(Session session, int? database)
     public async ValueTask ExecuteAsync(byte[][] arguments, RespWriter reply)
     {
         Check(arguments);
-        var flush = new Flush(database, session.User.Keys.Writable) { Writer = session.User.TokenName };
+        var flush = new Flush(database, session.User.Keys.Writable)
+        {
+            Writer = session.User.TokenName,
+            Origin = session.Origin,
+        };
         CommandResult result = (await session.Pipelines.SendAloneAsync(flush)).Results[0];
         CommandContext.RequireNoError(Errors.TextOf(result));
         if (Flush.Read(result.Reply!) is { } rest)

@@ -71,6 +71,7 @@ internal static class TransactionCommands
         )
         {
             Writer = session.User.TokenName,
+            Origin = session.Origin,
         };
     }
 

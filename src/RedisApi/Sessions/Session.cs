@@ -24,6 +24,7 @@ internal sealed class Session : IPipelineClient
         Services = services;
         Client = client;
         Peer = peer;
+        Origin = new CommandOrigin($"{peer.Address}", services.Name);
         UsesLocalCache = usesLocalCache;
         Id = services.NextSessionId();
         ConnectedAt = services.Cluster.Time.GetTimestamp();
@@ -39,6 +40,8 @@ internal sealed class Session : IPipelineClient
     public IClient Client { get; }
 
     public Peer Peer { get; }
+
+    public CommandOrigin Origin { get; }
 
     public long Id { get; }
 

@@ -28,15 +28,17 @@ public sealed class PrefixDeleter(ClusterCalls cluster, WriteSender writes)
     /// <param name="clientGroup">See <see cref="AbandonedWrites"/>.</param>
     /// <param name="clientGone">Cancelled when the client hangs up. It counts only until the first page.</param>
     /// <param name="writer">See <see cref="Command.Writer"/>.</param>
+    /// <param name="origin">See <see cref="Command.Origin"/>.</param>
     public Task<PrefixDeleteResult> DeleteAsync(
         string prefix,
         int limit,
         object clientGroup,
         CancellationToken clientGone,
-        string? writer = null
+        string? writer = null,
+        CommandOrigin? origin = null
     ) =>
         _running.RunAsync(
-            () => DeletePagesAsync(prefix, limit, clientGroup, writer, clientGone),
+            () => DeletePagesAsync(prefix, limit, clientGroup, writer, origin, clientGone),
             static () => Failed(WriteOutcome.Busy, "too many deletes by prefix are running", deleted: 0)
         );
 
@@ -53,6 +55,7 @@ public sealed class PrefixDeleter(ClusterCalls cluster, WriteSender writes)
         int limit,
         object clientGroup,
         string? writer,
+        CommandOrigin? origin,
         CancellationToken clientGone
     )
     {
@@ -75,7 +78,11 @@ public sealed class PrefixDeleter(ClusterCalls cluster, WriteSender writes)
         int deleted = 0;
         while (true)
         {
-            var page = new DeletePage(remaining, Math.Min(limit - deleted, DeletePage.MaxLimit)) { Writer = writer };
+            var page = new DeletePage(remaining, Math.Min(limit - deleted, DeletePage.MaxLimit))
+            {
+                Writer = writer,
+                Origin = origin,
+            };
             WriteResult result = await writes.RunAsync(
                 page,
                 writes.Calls.BeginWrite(client: null),

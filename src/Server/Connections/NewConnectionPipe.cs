@@ -40,6 +40,9 @@ internal sealed class NewConnectionPipe(IDuplexPipe inner, NewConnection connect
         }
     }
 
+    /// <summary>True if <see cref="TryReadHelloAsync"/> has failed only because the client has closed.</summary>
+    public bool HasGivenUp { get; private set; }
+
     /// <summary>
     /// Waits for the <see cref="ClientHello"/>, and keeps it for the next reads. Returns false if the client sends
     /// anything else, or a hello that is too expensive.
@@ -54,6 +57,7 @@ internal sealed class NewConnectionPipe(IDuplexPipe inner, NewConnection connect
             int length = ClientHello.LengthOf(input);
             if (read.IsCompleted || length > ClientHello.MaxBytes)
             {
+                HasGivenUp = length <= ClientHello.MaxBytes;
                 _input.AdvanceTo(input.End);
                 return false;
             }

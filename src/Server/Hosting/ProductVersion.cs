@@ -30,6 +30,12 @@ public static class ProductVersion
             unit: null,
             "Always 1. The label is the version of this process."
         );
+        meter.CreateObservableGauge(
+            "diststore.processor.lacking",
+            static () => ProcessorShortage.OfProcess.Warning is null ? 0 : 1,
+            unit: null,
+            "1 if this process has waited for a processor much longer than it has run, for half a minute; else 0."
+        );
         return meter;
     }
 

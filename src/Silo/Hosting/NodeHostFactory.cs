@@ -141,6 +141,7 @@ internal sealed partial class NodeHostFactory(
         {
             Configuration = clustering.Configuration,
             Warnings = () => [.. settings.CurrentWarnings, .. clustering.Configuration.Warnings],
+            ProcessorWarning = static () => ProcessorShortage.OfProcess.Warning,
             ClusterWarnings = () => clustering.Warnings,
             Voters = () => clustering.Voters,
             VoterProblem = () => clustering.VoterProblem,

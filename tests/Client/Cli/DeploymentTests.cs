@@ -15,7 +15,7 @@ public sealed class DeploymentTests : ConfiguringFixture
         Skip.If(Programs.Find("git") is null, "git is not installed");
         Git("init", "-q");
         string[] first = await DeployAsync("Ann", "Begin", ("a", "1"), ("b", "1"));
-        string[] second = await DeployAsync("Bö\e[2J", "Change\tb", ("b", "2"));
+        string[] second = await DeployAsync("Bö\e[2J", "Change\t\u202Eb", ("b", "2"));
         Save("uncommitted", "1");
         await DeployAsync("Ann", new string('s', 600), ("c", "3"));
 
@@ -23,8 +23,11 @@ public sealed class DeploymentTests : ConfiguringFixture
         Assert.Equal(["2", "1", "2"], listed.Select(static cells => cells[3]));
         Assert.Matches(@"^[0-9a-f]{40,} \(uncommitted changes\)$", listed[0][5]);
         Assert.Matches("^[0-9a-f]{40,}$", listed[1][5]);
-        Assert.Equal([@"Bö\x1B[2J", @"Change\tb", "why"], listed[1][6..]);
+        Assert.Equal([@"Bö\x1B[2J", @"Change\t\xE2\x80\xAEb", "why"], listed[1][6..]);
         Assert.EndsWith($"\t{listed[1][0]}", (await RunAsync(0, "history", Prefix + "b")).Output.Split('\n')[0]);
+
+        string ofKey = (await RunAsync(0, "history", Prefix + "b", "--deployments")).Output;
+        Assert.StartsWith($"{listed[1][0]}\t", ofKey);
 
         Assert.Equal($"- {Prefix}c\n- {Prefix}uncommitted\n", (await RollBackAsync(1, "--dry-run")).Output);
         await RollBackAsync(0);
@@ -70,6 +73,10 @@ public sealed class DeploymentTests : ConfiguringFixture
         Assert.EndsWith($"overwrites: {Prefix}a\n", (await RollBackAsync(1)).Error);
 
         Assert.Equal(["a text/plain by hand", "other text/plain by hand"], await EntriesAsync());
+
+        await RunAsync(0, "rollback", Prefix + "a");
+        await RollBackAsync(0);
+        Assert.Equal(["a text/plain 2", "other text/plain by hand"], await EntriesAsync());
     }
 
     [Theory]
@@ -124,6 +131,53 @@ public sealed class DeploymentTests : ConfiguringFixture
 
         Task<TransactionResult> WriteAsync(string name, DeploymentPartBody part) =>
             Client.TransactAsync(new DiststoreTransaction { Deployment = part }.Put(Prefix + name, "2"));
+    }
+
+    [Fact]
+    public async Task A_rollback_that_has_broken_off_goes_on()
+    {
+        Array.ForEach(["a", "b"], name => Save(name, "good"));
+        await ApplyAsync(0);
+        string[] good = await EntriesAsync();
+        Array.ForEach(["a", "b"], name => Save(name, "bad"));
+        await ApplyAsync(0);
+        DeploymentsResponse list = await Client.Histories.ReadDeploymentsAsync(Prefix, 1, default);
+        var part = new DeploymentPartBody(Prefix, list.After, new(Undoes: list.Deployments[0].Id), More: true);
+        await Client.TransactAsync(new DiststoreTransaction { Deployment = part }.Put(Prefix + "a", "good"));
+
+        await RollBackAsync(0);
+
+        Assert.Equal(good, await EntriesAsync());
+    }
+
+    [Fact]
+    public async Task A_rollback_crosses_a_wider_deployment_and_ignores_one_of_a_sibling_and_a_busy_key()
+    {
+        Save("shop/x", "1");
+        Save("shop/y", "1");
+        string[] applyShop = ["apply", Folder["shop"], "--prefix", Prefix];
+        string[] applyAll = ["apply", Folder.Path, "--prefix", "config/"];
+        await RunAsync(0, applyShop);
+        string first = (await ListAsync())[0][0];
+        Save("shop/y", "2");
+        await RunAsync(0, applyAll);
+        Save("shop/x", "3");
+        await RunAsync(0, applyShop);
+
+        await RollBackAsync(0, "--to", first);
+        Assert.Equal(["x text/plain 1", "y text/plain 1"], await EntriesAsync());
+
+        await RunAsync(0, applyShop);
+        Save("blog/z", "1");
+        await RunAsync(0, applyAll);
+        for (int i = 0; i <= 21; i++)
+        {
+            await Client.PutAsync(Prefix + "z", $"{i}");
+        }
+
+        await RunAsync(2, "rollback", "--prefix", "config/shop", "--yes");
+        await RollBackAsync(0);
+        Assert.Equal(["x text/plain 1", "y text/plain 1", "z text/plain 21"], await EntriesAsync());
     }
 
     [Fact]

@@ -92,15 +92,21 @@ public sealed class ScriptTests : IAsyncLifetime
             await RunAsync(@"LATIN=$'caf\xe9' diststore lock job -- true 2>&1")
         );
 
-    [Fact]
-    public async Task The_command_gets_its_own_signals() =>
+    [Theory]
+    [InlineData("lock job", "USR1")]
+    [InlineData("lock job", "HUP")]
+    [InlineData("watch", "USR1")]
+    public async Task Only_the_first_process_gets_a_signal_of_its_own(string command, string signal) =>
         Assert.Equal(
-            "got\n7\n",
+            "the worker runs\n",
             await RunAsync(
-                """
-                diststore lock job -- sh -c 'trap "echo got; kill \$!; exit 7" USR1; sleep 100 & touch began; wait' &
-                await_ '[ -e began ]'
-                kill -USR1 $!; wait $!; echo $?
+                $$"""
+                diststore {{command}} -- sh -c 'trap "touch got" {{signal}}; sleep 100 & echo $! >worker; wait; wait' &
+                await_ '[ -s worker ]'
+                kill -{{signal}} $!
+                await_ '[ -e got ]'
+                runs worker && runs <(echo $!) && echo the worker runs
+                kill $(cat worker) $!; wait
                 """
             )
         );

@@ -1,3 +1,5 @@
+using System.Text;
+using Diststore.Cli.Configuring;
 using Diststore.Tests.Common;
 
 namespace Diststore.Client.Tests.Cli;
@@ -8,6 +10,7 @@ public sealed class SourceFolderTests : ConfiguringFixture
     [SkippableTheory]
     [InlineData("../../secret", null)]
     [InlineData("../.git/config", null)]
+    [InlineData("../.env", null)]
     [InlineData("../out/../secret", null)] // out is a link, so its parent is outside
     [InlineData("../..", null)]
     [InlineData("link", null)]
@@ -17,7 +20,9 @@ public sealed class SourceFolderTests : ConfiguringFixture
     public async Task A_link_may_not_leave_the_checkout(string target, string? value)
     {
         Needs.Unix("symbolic links");
-        Array.ForEach(["secret", "outside/file", "checkout/.git/config"], name => Save(name, "password"));
+        Array.ForEach(["secret", "outside/file", "checkout/.git/config", "checkout/.env"], name =>
+            Save(name, "password")
+        );
         Save("checkout/secret", "a decoy");
         Save("checkout/common", "shared");
         Save("checkout/shop/..data/file", "mounted");
@@ -36,6 +41,35 @@ public sealed class SourceFolderTests : ConfiguringFixture
         Assert.DoesNotContain("password", run.Output + run.Error);
         Assert.Equal(value is null ? [] : [$"link text/plain {value}"], await EntriesAsync());
     }
+
+    [SkippableFact]
+    public async Task Neither_a_linked_folder_nor_a_typo_prints_a_secret()
+    {
+        Needs.Unix("symbolic links");
+        Array.ForEach(["outside/file", "checkout/.git/config"], name => Save(name, "password"));
+        File.CreateSymbolicLink(Folder["checkout/shop"], "../outside");
+        Save("typo/a.json", "{\n \"debug\": flase,\n \"key\": \"password\"\n}");
+
+        CliRun link = await RunAsync(2, "apply", Folder["checkout/shop"], "--prefix", Prefix, "--diff");
+        CliRun typo = await RunAsync(2, "apply", Folder["typo"], "--prefix", Prefix);
+
+        Assert.Contains("outside of", link.Error);
+        Assert.Contains("see line 2", typo.Error);
+        Assert.DoesNotContain("password", link.Output + typo.Error);
+    }
+
+    [Theory]
+    [InlineData("a\nb\n", "a\nb", "@@ -1,2 +1,2 @@\n a\n-b\n+b\n\\ No newline at end of file")]
+    [InlineData("on", "off", "@@ -1,1 +1,1 @@\n-on\n+off")]
+    public void A_missing_line_feed_is_marked_only_if_it_is_a_change(string before, string after, string hunk) =>
+        Assert.Equal(
+            $"--- k\n+++ k\n{hunk}",
+            ValueDiff.Of(
+                "k",
+                new("k", Encoding.UTF8.GetBytes(before), null, null),
+                new("k", Encoding.UTF8.GetBytes(after), null, null)
+            )
+        );
 
     [Fact]
     public async Task Pruning_spares_empty_folders_and_names_that_are_skipped()

@@ -8,6 +8,7 @@ using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.History;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
@@ -190,6 +191,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
         byte[] reply = request.Commands.FirstOrDefault() switch
         {
             ClientCommand => ReplyToTime(), // no route sends another one
+            ReadSlow => new SlowReport("a", OtherMaster: null, Writes: null, Commands: []).Encode(),
             ReadDeployments => """{"deployments":[],"historyPrefixes":[],"maxValueBytes":4194304}"""u8.ToArray(),
             ReadHistory => """{"now":"2026-01-01T00:00:00Z","keys":[],"next":null}"""u8.ToArray(),
             _ => request.ListKeys() is [] ? """{"queues":[]}"""u8.ToArray() : [],

@@ -141,13 +141,13 @@ public sealed class ConfigurationStoryTests : IDisposable
         string page = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "docs/reference/cli.md"));
         Dictionary<string, string> blocks = Transcript
             .Blocks(page)
-            .Where(static block => block.Language is "bash" or "sql")
+            .Where(static block => block.Language is "sh" or "sql")
             .ToDictionary();
         string script = $$"""
             sqlite3 db "CREATE TABLE reports (id, body, token char(38)); INSERT INTO reports VALUES (1, '', '')"; touch last-token
             for sequence in 10 9 11; do
               DISTSTORE_FENCING_TOKEN=$(printf %019d%019d 5000 $sequence)
-              ({{blocks["bash"]}} echo $DISTSTORE_FENCING_TOKEN >last-token; printf "$sequence ")
+              ({{blocks["sh"]}} printf "$sequence ")
               sqlite3 db ".param set :body $sequence" ".param set :token \"'$DISTSTORE_FENCING_TOKEN'\"" '{{blocks[
                 "sql"
             ]}}' 'SELECT body FROM reports'

@@ -74,7 +74,7 @@ public sealed class IntruderTests
             (string name, string? key, string atCluster, string atIntruder) in new[]
             {
                 ("other-key", "the key of another cluster", "has another cluster key", "it has another cluster key"),
-                ("no-key", null, "sent no handshake: it did not wait, or has no cluster key", "cluster key"),
+                ("no-key", null, "sent no handshake, so it probably has no cluster key", "cluster key"),
             }
         )
         {

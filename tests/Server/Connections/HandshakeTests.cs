@@ -197,7 +197,7 @@ public sealed class HandshakeTests
         refused = await Assert.ThrowsAsync<HandshakeException>(() =>
             Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Own, Context, default)
         );
-        Assert.Contains("has no cluster key", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("may lack processor time", refused.Message, StringComparison.Ordinal);
     }
 
     [Fact]

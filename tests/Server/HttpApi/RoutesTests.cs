@@ -327,7 +327,7 @@ public sealed class RoutesTests : IAsyncLifetime
         var description = new Description(text);
         await _server.SendAsync("PUT", "/v1/kv/other", body: "v");
         JsonElement paths = JsonDocument.Parse(text).RootElement.GetProperty("paths");
-        Assert.Equal(36, paths.EnumerateObject().Count());
+        Assert.Equal(37, paths.EnumerateObject().Count());
         foreach (JsonProperty path in paths.EnumerateObject())
         {
             string target =

@@ -473,11 +473,11 @@ internal sealed partial class SimCluster
         bool promisesTwoDisks = Storage.View is { OtherInSync: true } or { Witness: not null };
         _pump.Require(!promisesTwoDisks, $"{primary.Name} commits {commit}, which no other disk has; {Storage.View}");
 
-        // Only a restore or a forced election begins on one disk.
+        // Only a restore or a forced election begins on one disk. A fault can have emptied the registry's storage.
         if (
             Nodes.Count >= VoterReport.MinToSpareOne
             && !_settings.AllowsOneDisk
-            && Storage.View!.Timeline == Storage.All[0].Timeline
+            && (Storage.View ?? primary.Disk.State.View)!.Timeline == Storage.All[0].Timeline
         )
         {
             _onOneDisk.Add((primary.Disk.State.Applied, commit));

@@ -317,6 +317,8 @@ internal sealed class StatusReporter(
             warnings.Add(doubt);
         }
 
+        string? ofProcessor = roleManager.Role == NodeRole.Cache ? null : context.Services.ProcessorWarning();
+        warnings.AddRange(new[] { roleManager.Primary?.Costs.Commands.Warning, ofProcessor }.OfType<string>());
         if (context.PrimaryCalls.Relay is { } relay)
         {
             warnings.Add(

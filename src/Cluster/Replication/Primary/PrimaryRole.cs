@@ -2,6 +2,7 @@ using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.ChangeFeed;
 using Diststore.Cluster.Replication.Idempotency;
 using Diststore.Cluster.Replication.Primary.Cleanup;
+using Diststore.Cluster.Replication.Primary.Costs;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Cluster.Replication.Primary.Reads;
@@ -72,7 +73,8 @@ internal sealed class PrimaryRole
         Invalidations = new InvalidationSource(context, State, _log, Verifier, roleManager.Changes, readSource);
 
         // The queue of writes, and the parts that add writes of their own.
-        WriteScheduler = new WriteScheduler(context, State);
+        Costs = new WriteCosts(context);
+        WriteScheduler = new WriteScheduler(context, State, Costs.Commands);
         var timeJumps = new TimeJumpDetector(context);
         _expiry = new ExpirySweep(context, State, WriteScheduler, timeJumps);
         IdempotencyExpiry = new IdempotencyExpiry(context, State, WriteScheduler);
@@ -83,7 +85,17 @@ internal sealed class PrimaryRole
         _clockVote = new ClockVote(context, State);
         Handover = new Handover(context, State, _log, registry, Watchers);
         var historyShare = new HistoryShare(context, Replicas);
-        _evaluator = new BatchEvaluator(context, State, _log, Replicas, Broker, Handover, historyShare, timeJumps);
+        _evaluator = new BatchEvaluator(
+            context,
+            State,
+            _log,
+            Replicas,
+            Broker,
+            Handover,
+            historyShare,
+            timeJumps,
+            Costs.Commands
+        );
         var eviction = new Eviction(context);
         var spaceReclaimer = new SpaceReclaimer(
             context,
@@ -105,13 +117,14 @@ internal sealed class PrimaryRole
             Verifier,
             Broker,
             readLease,
+            Costs,
             OnReady,
             OnApplied
         );
 
         // Reads.
         Reads = new PrimaryReads(context, State, Verifier, _expiry, Invalidations, readSource);
-        Queries = new PrimaryQueries(context, State, Verifier, _expiry, Broker);
+        Queries = new PrimaryQueries(context, State, Verifier, _expiry, Broker, Costs);
         Listings = new PrimaryListings(context, State, Verifier, _evaluator, eviction, roleManager.Listings);
     }
 
@@ -123,6 +136,8 @@ internal sealed class PrimaryRole
     public Handover Handover { get; }
 
     public WriteScheduler WriteScheduler { get; }
+
+    public WriteCosts Costs { get; }
 
     /// <summary>The other master: the secondary, or a learner.</summary>
     public ReplicaProgress Replicas { get; }

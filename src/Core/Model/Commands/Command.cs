@@ -32,6 +32,13 @@ public abstract record Command
     [Id(0)]
     public string? Writer { get; init; }
 
+    /// <summary>The connection that has sent the command; null for a process's own work.</summary>
+    [Id(1)]
+    public CommandOrigin? Origin { get; init; }
+
+    /// <summary>The name under which an operator finds the command. It has neither a key nor a value.</summary>
+    public virtual string Name => GetType().Name;
+
     /// <summary>
     /// The keys that the command names, with duplicates. Unless it is <see cref="CostClass.Light"/>, it can use further
     /// keys.
@@ -68,6 +75,12 @@ public abstract record Command
     /// <summary>Returns whether a member that has come from another process is a valid key or id.</summary>
     public static bool IsValidKey(string? key) => key is not null && KeyRules.FindError(key) is null;
 }
+
+/// <summary>The connection of a client.</summary>
+/// <param name="Client">The client's address and port.</param>
+/// <param name="Process">The name of the node or gateway that serves it.</param>
+[GenerateSerializer, Immutable, Alias("diststore.commandorigin")]
+public sealed record CommandOrigin([property: Id(0)] string Client, [property: Id(1)] string Process);
 
 /// <summary>The kinds of work that a command can need. Each includes the kinds before it.</summary>
 public enum CostClass

@@ -3,7 +3,8 @@ namespace Diststore.Core.Model.Commands;
 /// <summary>
 /// Measures the time of the command that is evaluated. Waits for the disk do not count. Neither does the longest time
 /// between two readings of this clock, because that may have been a garbage collection. For a large command, all time
-/// counts. One thread at a time, except for <see cref="Progress"/> and <see cref="IsWaitingForDisk"/>.
+/// counts. One thread at a time, except for <see cref="Progress"/>, <see cref="IsWaitingForDisk"/> and
+/// <see cref="Kill"/>.
 /// </summary>
 public sealed class CommandClock(TimeProvider time)
 {
@@ -19,6 +20,7 @@ public sealed class CommandClock(TimeProvider time)
     private long? _wallTimeBeganAt; // null unless all time counts
     private volatile int _progress;
     private volatile bool _isWaitingForDisk;
+    private volatile bool _isKilled;
 
     /// <summary>
     /// Returns the processor time of the evaluating thread. If set, the time in which the thread does not run is left
@@ -44,6 +46,12 @@ public sealed class CommandClock(TimeProvider time)
     /// The time of the current command's finished scripts. The scripts of a transaction share a limit.
     /// </summary>
     public TimeSpan ScriptTime { get; set; }
+
+    /// <summary>True if a script must stop at its next check.</summary>
+    public bool IsKilled => _isKilled;
+
+    /// <summary>Stops the script that this clock measures, and each later one.</summary>
+    public void Kill() => _isKilled = true;
 
     /// <summary>Returns the time of the current command so far.</summary>
     public TimeSpan Read()

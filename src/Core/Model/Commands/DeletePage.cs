@@ -12,6 +12,9 @@ public sealed record DeletePage([property: Id(0)] PrefixDeletion Deletion, [prop
     public const int MaxLimit = 1000;
 
     /// <inheritdoc/>
+    public override string Name => "HTTP delete by prefix";
+
+    /// <inheritdoc/>
     public override bool IsValid => Deletion is { IsValid: true, Prefixes: [_] } && Limit is > 0 and <= MaxLimit;
 
     /// <inheritdoc/>

@@ -70,6 +70,9 @@ public enum WriteRefusal
 /// <summary>Builds the messages for refused writes and health checks, without a full stop.</summary>
 public static class RefusalText
 {
+    /// <summary>The beginning of the warning about a process that waits for a processor.</summary>
+    public const string LacksProcessorTime = "this process lacks processor time";
+
 #pragma warning disable CS1591 // Each text describes itself.
     public const string SplitBrain =
         "a master of another timeline has been found; an operator has to force an election";

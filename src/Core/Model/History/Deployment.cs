@@ -29,7 +29,7 @@ public sealed record DeploymentPart(
             return "a deployment needs a valid prefix";
         }
 
-        string?[] texts = [Prefix, Note.Message, Note.Commit, Note.Author, Note.Subject];
+        string?[] texts = [Prefix, Note.Message, Note.Commit, Note.Author, Note.Subject, Note.Undoes];
         if (texts.Any(static text => text?.Length > MaxLength))
         {
             return $"the prefix and each text of a deployment can have {MaxLength} characters";
@@ -46,13 +46,15 @@ public sealed record DeploymentPart(
 /// <param name="Author">Its author.</param>
 /// <param name="Subject">The first line of its message.</param>
 /// <param name="Uncommitted">True if the files differed from that commit.</param>
+/// <param name="Undoes">For a rollback, the id of the first deployment that it undoes.</param>
 [GenerateSerializer, Immutable, Alias("diststore.deploymentnote")]
 public sealed record DeploymentNote(
     [property: Id(0)] string? Message = null,
     [property: Id(1)] string? Commit = null,
     [property: Id(2)] string? Author = null,
     [property: Id(3)] string? Subject = null,
-    [property: Id(4)] bool? Uncommitted = null
+    [property: Id(4)] bool? Uncommitted = null,
+    [property: Id(5)] string? Undoes = null
 );
 
 /// <summary>A deployment. It is stored as JSON, and the HTTP API shows it in the same form.</summary>

@@ -26,6 +26,9 @@ public sealed record HistoryIndex(string Key, long Next, long CompleteSince, lon
     /// <summary>A longer former value is not kept.</summary>
     public const int MaxValueBytes = 1 << 20;
 
+    /// <summary>The most that histories add to one batch. A larger one would keep the next writes waiting for too long.</summary>
+    public const long MaxBatchBytes = 32 << 20;
+
     /// <summary>The number of the oldest record.</summary>
     public long First => Next - Times.Length;
 

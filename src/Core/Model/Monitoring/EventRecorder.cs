@@ -130,6 +130,9 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         }
     }
 
+    /// <summary>Records that a command has held up all writes. The text names it without its key.</summary>
+    public void WritesHeldUp(string text) => Warning("slow-command", text, "'diststore slow' has its key");
+
     /// <summary>Records that an operator has changed access tokens or cluster-wide settings.</summary>
     public void ConfigurationChanged(string changes, string? token) =>
         Info(ConfigurationKind, $"The configuration has changed: {changes}", RequestedWith(token));

@@ -48,6 +48,9 @@ public sealed record Transaction(
                 ];
 
     /// <inheritdoc/>
+    public override string Name => IsSingleKey ? "HTTP write" : "HTTP transaction";
+
+    /// <inheritdoc/>
     public override CostClass Cost => Deployment is null ? CostClass.Light : CostClass.Heavy;
 
     /// <inheritdoc/>

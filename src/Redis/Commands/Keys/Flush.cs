@@ -19,6 +19,8 @@ internal sealed record Flush([property: Id(0)] int? Database, [property: Id(1)] 
 
     public override bool IsValid => Database is null or (>= 0 and < Databases.Count);
 
+    public override string Name => Database is null ? "FLUSHALL" : "FLUSHDB";
+
     public override bool WritesOtherKeys => true;
 
     private string Prefix => Databases.PrefixOf(Database ?? 0);

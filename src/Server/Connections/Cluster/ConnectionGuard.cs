@@ -184,7 +184,7 @@ public sealed partial class ConnectionGuard(
 
         return exception switch
         {
-            null => "did not complete the TLS handshake: it did not wait, or has no cluster key",
+            null => Handshake.GaveUp,
             HandshakeException => exception.Message,
             _ => $"broke off the handshake: {exception.Message}",
         };
@@ -210,7 +210,7 @@ public sealed partial class ConnectionGuard(
             var pipe = (NewConnectionPipe)context.Transport;
             if (!await pipe.TryReadHelloAsync(opening.Timeout))
             {
-                throw new HandshakeException(Handshake.NoHello);
+                throw new HandshakeException(pipe.HasGivenUp ? Handshake.GaveUp : Handshake.NoHello);
             }
 
             opening.RestartTimeout(System.Threading.Timeout.InfiniteTimeSpan);

@@ -46,8 +46,11 @@ public sealed class HandshakeException(string message, Exception? inner = null) 
 /// </summary>
 internal static class Handshake
 {
-    /// <summary>The reason for a client that sends nothing, or begins with another protocol.</summary>
-    public const string NoHello = "sent no handshake: it did not wait, or has no cluster key";
+    /// <summary>The reason for a client that begins with another protocol.</summary>
+    public const string NoHello = "sent no handshake, so it probably has no cluster key";
+
+    /// <summary>The reason for a connection that the client has closed early.</summary>
+    public const string GaveUp = "did not wait for the handshake; its machine or this one may lack processor time";
 
     private const int HashBytes = SHA256.HashSizeInBytes;
     private const int NonceBytes = 32;
@@ -96,7 +99,7 @@ internal static class Handshake
         CancellationToken cancellationToken
     )
     {
-        byte[] header = await ReadAsync(transport.Input, HeaderBytes, NoHello, cancellationToken);
+        byte[] header = await ReadAsync(transport.Input, HeaderBytes, GaveUp, cancellationToken);
         int length = BinaryPrimitives.ReadUInt16BigEndian(header.AsSpan(Magic.Length));
         bool isValidLength = length >= FixedBytes && length <= FixedBytes + ClusterKey.MaxNameBytes;
         if (!header.AsSpan().StartsWith(Magic) || !isValidLength)

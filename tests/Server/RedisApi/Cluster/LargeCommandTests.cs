@@ -1,7 +1,10 @@
+using System.Text;
+using System.Text.RegularExpressions;
 using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Writes;
 using Diststore.Redis;
 using Diststore.Tests.Common;
@@ -178,6 +181,37 @@ public sealed class LargeCommandTests
         );
         Assert.Empty(await server.KeysAsync());
         Assert.Equal(":1", await client.AskAsync("SLOWLOG LEN"));
+    }
+
+    [Theory]
+    [InlineData("EVAL", "redis.call('set', KEYS[1], 1) while true do pcall(function() while true do end end) end")]
+    [InlineData("EVAL_RO", "while true do redis.call('get', KEYS[1]) end")]
+    public async Task A_running_script_is_listed_and_killed(string name, string script)
+    {
+        await using RedisTestServer server = await StartAsync(maxTime: TimeSpan.FromMinutes(1));
+        using Wire client = await server.ConnectAsync();
+        using Wire admin = await server.ConnectAsync();
+        Assert.StartsWith("-NOTBUSY", await admin.AskAsync("SCRIPT KILL"));
+
+        Task<string> running = client.AskAsync($"{name} {Wire.Quote(script)} 1 report");
+        await Eventually.TrueAsync(
+            async () =>
+                Regex.IsMatch(await ReadSlowAsync(), $"\"name\":\"{name}\",\"key\":\"report\",[^}}]*\"running\":true"),
+            static () => "the script is not listed"
+        );
+        Assert.Equal("+OK", await admin.AskAsync("SCRIPT KILL"));
+
+        Assert.Equal($"{Stopped}an admin has sent SCRIPT KILL", await running);
+        Assert.Empty(await server.KeysAsync());
+        Assert.Matches(
+            $"\"name\":\"{name}\",\"key\":\"report\",\"token\":null,\"client\":\"127.0.0.1:[^}}]*\"running\":false",
+            await ReadSlowAsync()
+        );
+
+        async Task<string> ReadSlowAsync() =>
+            Encoding.UTF8.GetString(
+                (await server.Node.QueryAsync(CommandRequest.Of(new ReadSlow()))).Value![0].Results[0].Reply!
+            );
     }
 
     [Theory]

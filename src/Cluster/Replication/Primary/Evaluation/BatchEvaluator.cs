@@ -1,4 +1,5 @@
 using Diststore.Cluster.Context;
+using Diststore.Cluster.Replication.Primary.Costs;
 using Diststore.Cluster.Replication.Primary.History;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Cluster.Replication.Primary.Writes;
@@ -22,7 +23,8 @@ internal sealed class BatchEvaluator(
     PubSubBroker broker,
     Handover handover,
     HistoryShare historyShare,
-    TimeJumpDetector timeJumps
+    TimeJumpDetector timeJumps,
+    CostlyCommands costly
 )
 {
     // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
@@ -163,14 +165,7 @@ internal sealed class BatchEvaluator(
         if (builder is null)
         {
             builder = NewBuilder(states, now, writes[0].IsLarge, broker.ListSubscriptions());
-            await PipelineEvaluator.RunOnAsync(
-                context.Services.CommandThread,
-                context,
-                builder.Keys,
-                evaluator => builder.Evaluate(fitting, evaluator),
-                handover.RunAsync,
-                mayEvaluateLonger
-            );
+            await EvaluateOnThreadAsync(builder, fitting, mayEvaluateLonger);
         }
 
         await RecordHistoryAsync(builder, hasTimeJumped);
@@ -183,6 +178,18 @@ internal sealed class BatchEvaluator(
             usesCommandThread
         );
     }
+
+    private Task EvaluateOnThreadAsync(BatchBuilder builder, List<WaitingWrite> writes, Func<bool> mayEvaluateLonger) =>
+        costly.RunAsync(writes[0].Request, builder.Keys.Clock, () =>
+            PipelineEvaluator.RunOnAsync(
+                context.Services.CommandThread,
+                context,
+                builder.Keys,
+                evaluator => builder.Evaluate(writes, evaluator),
+                handover.RunAsync,
+                mayEvaluateLonger
+            )
+        );
 
     // Two changes of threads cost more than most commands. Returns null if one needs the disk, or much work.
     private BatchBuilder? TryEvaluateAtOnce(

@@ -16,9 +16,6 @@ internal sealed class HistoryShare(NodeContext context, ReplicaProgress replicas
 {
     private const int QuotaDivisor = 8;
 
-    // A larger batch would keep the next writes waiting for too long.
-    private const long MaxBatchBytes = 32 << 20;
-
     // A step frees a little more than it must, so that few writes wait for one.
     private const double TargetShare = 0.95;
     private const int MaxKeysPerStep = 128;
@@ -56,7 +53,7 @@ internal sealed class HistoryShare(NodeContext context, ReplicaProgress replicas
     public long RoomIn(long batchBytes)
     {
         long ofLogs = (replicas.FreeBytes ?? long.MaxValue) / CommandLimits.DiskBytesPerWrittenByte;
-        return Math.Min(Math.Min(MaxBatchBytes, OfQuota), Math.Min(OfDisks, ofLogs) - batchBytes);
+        return Math.Min(Math.Min(HistoryIndex.MaxBatchBytes, OfQuota), Math.Min(OfDisks, ofLogs) - batchBytes);
     }
 
     /// <summary>Returns the write that deletes the oldest records; null if the histories fit into their share.</summary>

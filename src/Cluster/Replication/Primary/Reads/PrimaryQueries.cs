@@ -1,10 +1,12 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Cleanup;
+using Diststore.Cluster.Replication.Primary.Costs;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
@@ -25,7 +27,8 @@ internal sealed class PrimaryQueries(
     PrimaryState primary,
     PrimaryVerifier verifier,
     ExpirySweep expiry,
-    PubSubBroker broker
+    PubSubBroker broker,
+    WriteCosts costs
 )
 {
     // The limits for the queries that wait at one level, and for the bytes of all queries above Write.LargeWriteBytes.
@@ -76,6 +79,13 @@ internal sealed class PrimaryQueries(
         if (request.IsLarge && _largeLevel is null)
         {
             return new Refusal(RefusalCode.TooLarge, RefusalText.LargeIsOff);
+        }
+
+        // An operator asks when writes are stuck, so this needs no confirmation by the other master.
+        if (request.Pipelines is [[PrimaryQuery query]])
+        {
+            var result = new CommandResult(CommandStatus.Ok, costs.Answer(query, primary.View));
+            return new PipelineResult[] { new([result], Versions: []) };
         }
 
         // A round that meets expired keys writes their tombstones, and the query runs again. All rounds use the time of
@@ -209,9 +219,12 @@ internal sealed class PrimaryQueries(
             Limits = request.IsLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
         };
         PipelineResult[] results = [];
-        await PipelineEvaluator.RunOnAsync(level.Thread, context, keys, evaluator =>
-            results = evaluator.WithVersions(request, evaluator.Evaluate(request))
+        await costs.Commands.RunAsync(request, keys.Clock, () =>
+            PipelineEvaluator.RunOnAsync(level.Thread, context, keys, evaluator =>
+                results = evaluator.WithVersions(request, evaluator.Evaluate(request))
+            )
         );
+        costs.Commands.Add(request, results);
         return new Evaluation(keys, results);
     }
 

@@ -1,4 +1,5 @@
 using Diststore.Cluster.Context;
+using Diststore.Cluster.Replication.Primary.Costs;
 
 namespace Diststore.Cluster.Replication.Primary.Writes;
 
@@ -19,6 +20,9 @@ internal sealed class LargeCommandSlot(NodeContext context)
 
     /// <summary>The large command that is next or under way; null if there is none.</summary>
     public WaitingWrite? Write { get; set; }
+
+    /// <summary>True if an admin has ended the last large command. The next one then need not wait.</summary>
+    public bool IsKilled { get; set; }
 
     /// <summary>The time of all large commands so far, in which other writes were refused.</summary>
     public TimeSpan TotalTime => _beganAt is { } beganAt ? _finishedTime + context.TimeSince(beganAt) : _finishedTime;
@@ -59,12 +63,17 @@ internal sealed class LargeCommandSlot(NodeContext context)
         _beganAt = null;
         WriteEvaluation? evaluation = Write!.Evaluation;
         _endedAt = context.Timestamp;
-        _pause = evaluation is { IsOverLimit: true } ? PauseFactorAtLimit * time : time;
+        _pause = evaluation switch
+        {
+            _ when IsKilled => TimeSpan.Zero,
+            { IsOverLimit: true } => PauseFactorAtLimit * time,
+            _ => time,
+        };
 
         // Do not log a request that has only asked for a position, or for the outcome of an earlier attempt.
         if (evaluation is null or { IsReplay: false, Pipelines: [_] })
         {
-            context.Log.LargeWriteEnded(time, _pause);
+            context.Log.LargeWriteEnded(time, CostlyCommands.Describe(Write.Request.Commands.First()), _pause);
         }
 
         Write = null;

@@ -1,5 +1,6 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Cleanup;
+using Diststore.Cluster.Replication.Primary.Costs;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Cluster.Replication.Primary.Reads;
 using Diststore.Cluster.Replication.Primary.Replica;
@@ -31,6 +32,7 @@ internal sealed class WriteLoop(
     PrimaryVerifier verifier,
     PubSubBroker broker,
     ReadLease readLease,
+    WriteCosts costs,
     Action onReady,
     Action<Batch> onApplied
 )
@@ -100,9 +102,12 @@ internal sealed class WriteLoop(
 
     private async Task WriteBatchAsync(List<WaitingWrite> writes)
     {
+        costs.OnTaken();
         EvaluatedBatch? evaluated = await EvaluateAsync(writes);
+        costs.OnOrdered();
         if (Order(writes, evaluated) is not { } appending)
         {
+            costs.OnEnded(writes, writeScheduler.CountQueued);
             return;
         }
 
@@ -121,6 +126,7 @@ internal sealed class WriteLoop(
             return; // FailAll has answered the writes
         }
 
+        costs.OnEnded(writes, writeScheduler.CountQueued);
         writeScheduler.OnAnswering(writes, _inFlight.BeganAt);
         _inFlight = null;
         evaluator.OnCommitted(evaluated.Keys);
@@ -197,6 +203,7 @@ internal sealed class WriteLoop(
         }
 
         _inFlight?.Trace?.OnPersisted();
+        costs.OnPersisted();
         if (!IsPersistedByReplicas(log.Last))
         {
             writeScheduler.ReadAhead();
@@ -216,6 +223,7 @@ internal sealed class WriteLoop(
             return;
         }
 
+        costs.OnReplicated();
         context.LargeBatchGracePeriod.Begin(batch);
         StoreState state = await context.Store.ApplyAsync(batch.Last);
         if (state.Applied.Sequence < batch.Last.Sequence)

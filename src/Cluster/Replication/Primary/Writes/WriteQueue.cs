@@ -131,6 +131,14 @@ internal sealed class WriteQueue
         return batch;
     }
 
+    /// <summary>Counts the pipelines of all waiting writes.</summary>
+    public int CountPipelines() =>
+        _putBack
+            .Concat(_smallWrites)
+            .Concat(_largeWrites)
+            .Concat(_slowWrites.UnorderedItems.Select(static item => item.Element))
+            .Sum(static write => write.Request.Pipelines.Length);
+
     /// <summary>Returns the keys that the next batch will probably read.</summary>
     public string[] PeekKeys() =>
         [.. _putBack.Concat(_smallWrites).SelectMany(static write => write.Keys).Take(MaxBatchKeys)];

@@ -1,5 +1,6 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Cleanup;
+using Diststore.Cluster.Replication.Primary.Costs;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
@@ -14,7 +15,7 @@ namespace Diststore.Cluster.Replication.Primary.Writes;
 /// Admits writes, and says which ones the <see cref="WriteLoop"/> takes next: a step that makes room, a large command,
 /// or a batch from the queue. Node scheduler only.
 /// </summary>
-internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
+internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, CostlyCommands costly)
 {
     // If the loop has spent this much time on evaluating writes without waiting for the disk, it pauses, so that the
     // node can answer pings.
@@ -46,6 +47,8 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     public LargeCommandSlot Large { get; } = new(context);
 
     public bool HasWaitingWrite => !_queue.IsEmpty || Large.Write is not null;
+
+    public int CountQueued() => _queue.CountPipelines();
 
     /// <summary>Returns whether the current batch may take more time. A queued write ends that. Thread-safe.</summary>
     public bool MayEvaluateLonger() => _mayEvaluateLonger;
@@ -89,7 +92,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
 
         if (Large.Write is not null)
         {
-            return write.RefuseForLargeCommand(primary.View);
+            return RefuseForLargeCommand(write);
         }
 
         if (Large.MustWait(write))
@@ -99,6 +102,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
 
         if (write.IsLarge)
         {
+            costly.TakeWaiting(); // those of an earlier one
             Large.Write = write;
         }
         else if (_starvationGuard.IsFor(write) && !write.IsSlow)
@@ -216,6 +220,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
             _evaluationTime = TimeSpan.Zero; // the loop now waits for the disk
         }
 
+        Large.IsKilled = evaluated.Keys.Clock.IsKilled;
         _deletePause = DeletePace.PauseAfter(evaluated);
         ReturnToQueue(writes);
     }
@@ -268,13 +273,19 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         _starvationGuard.End();
     }
 
+    private Task<WriteReply> RefuseForLargeCommand(WaitingWrite write)
+    {
+        costly.OnRefused(write.Request);
+        return write.RefuseForLargeCommand(primary.View);
+    }
+
     // Refuses all queued writes. The large command runs even if its sender no longer waits. Otherwise a client whose
     // timeout is shorter than the command could never complete it.
     private void BeginLargeCommand()
     {
         foreach (WaitingWrite write in _queue.TakeAll())
         {
-            write.RefuseForLargeCommand(primary.View);
+            RefuseForLargeCommand(write);
         }
 
         Large.Begin();
