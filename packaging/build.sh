@@ -131,7 +131,7 @@ put usr/share/lintian/overrides/diststore <"$here/lintian-overrides"
 filled control "VERSION=$version" "ARCH=$arch" "SIZE=$(du -sk "$stage" | cut -f1)" | put DEBIAN/control
 (cd "$stage" && find etc -type f | sort | sed 's|^|/|') | put DEBIAN/conffiles
 (cd "$stage" && find usr lib -type f -print0 | sort -z | xargs -0 md5sum) | put DEBIAN/md5sums
-for script in postinst prerm postrm; do put "DEBIAN/$script" 755 <"$here/$script"; done
+for script in preinst postinst prerm postrm; do put "DEBIAN/$script" 755 <"$here/$script"; done
 
 say "bill of materials"
 "$root/packaging/sbom.sh" "$published" "$version" "${package%.deb}.cdx.json"

@@ -54,6 +54,12 @@ unlisted=$(comm -23 "$work/installed" "$work/listed")
 [[ -s $work/installed && -z $unlisted ]] || fail "$materials lacks $unlisted"
 [[ $(grep -c '^pkg:npm/' "$work/listed") == 3 ]] || fail "$materials lacks the libraries of the dashboard"
 
+# The processor kvm64 lacks x86-64-v2.
+echo 'flags : fpu sse sse2 pni cx16 lahf_lm' >"$work/cpuinfo"
+# shellcheck disable=SC2016 # for the inner shell
+refusal=$(! unshare --mount sh -c 'mount --bind "$1" /proc/cpuinfo && exec "$2" upgrade' sh "$work/cpuinfo" "$work/next/DEBIAN/preinst" 2>&1)
+has "$refusal" 'lacks x86-64-v2 (popcnt ssse3 sse4_1 sse4_2)'
+
 # repack NAME SUFFIX: makes NAME.deb, whose version has this suffix.
 repack() {
   sed -i "s/^Version: .*/Version: $version$2/" "$work/next/DEBIAN/control"

@@ -165,7 +165,7 @@ internal sealed class HistoryCommand : ClusterCommand
             }
         }
 
-        // Returns null if the value is unknown. A renewed expiry changes the version without a record, and a gap hides more.
+        // Returns null if the value is unknown. A write of the same value changes the version without a record.
         async Task<FileEntry?> ReadWrittenAsync(string key, RecordBody record)
         {
             if (!later.TryGetValue(key, out (string? Version, FileEntry? State) next))
@@ -180,8 +180,7 @@ internal sealed class HistoryCommand : ClusterCommand
                         );
             }
 
-            bool isRenewed = next.State?.ExpiresAt is not null && record.Time >= histories[key].CompleteSince;
-            return next.Version == record.Version || isRenewed ? next.State : null;
+            return next.Version == record.Version || record.Time >= histories[key].CompleteSince ? next.State : null;
         }
     }
 

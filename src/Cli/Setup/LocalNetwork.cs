@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using Diststore.Cli.Invocation;
 using Diststore.Server.Hosting;
@@ -8,8 +9,19 @@ namespace Diststore.Cli.Setup;
 /// <summary>Finds this machine's address, and checks that its ports are free. Sends nothing.</summary>
 internal static class LocalNetwork
 {
-    public static bool IsOwnAddress(string address) =>
-        new ListeningPort("Node:Address", IPAddress.Parse(address), Number: 0, IsUdp: true).TryBind() is null;
+    /// <summary>
+    /// Returns whether an interface has the address. With ip_nonlocal_bind=1, as beside keepalived, any address can be
+    /// bound. Linux gives a loopback interface its whole network, and other systems do not.
+    /// </summary>
+    public static bool IsOwnAddress(string address)
+    {
+        var parsed = IPAddress.Parse(address);
+        return IPAddress.IsLoopback(parsed)
+            ? new ListeningPort("Node:Address", parsed, Number: 0, IsUdp: true).TryBind() is null
+            : NetworkInterface
+                .GetAllNetworkInterfaces()
+                .Any(one => one.GetIPProperties().UnicastAddresses.Any(own => own.Address.Equals(parsed)));
+    }
 
     /// <summary>Returns the listed address that is local, or else the source address towards a listed one.</summary>
     /// <exception cref="UsageException">There is no such address, or several listed ones are local.</exception>

@@ -47,6 +47,9 @@ export async function send(path, { method = 'GET', headers = {}, body, timeout =
   // By this header, the node recognizes its own page behind a proxy, and notices if the proxy has changed a key.
   const allHeaders = { ...headers, 'Diststore-Path-Length': decodeURIComponent(path.split('?')[0]).length };
   if (token) allHeaders.Authorization = `Bearer ${token}`;
+  // Otherwise fetch would fail like a request without an answer.
+  const foreign = Object.keys(headers).find(name => /[^ -~]/.test(headers[name]));
+  if (foreign) throw new ApiError(400, 'bad-request', `the ${foreign} can have only ASCII characters`);
   const limit = new AbortController();
   const timer = setTimeout(() => limit.abort(), timeout);
   // Without an answer, the request may have arrived, so a write may have been done.

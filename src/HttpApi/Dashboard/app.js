@@ -3,7 +3,7 @@
 import { html, render, useEffect, useState } from './vendor.js';
 import { isAnyRunning, Notices } from './actions.js';
 import { hasToken, restartWith } from './api.js';
-import { ask } from './dialogs.js';
+import { ask, cancelQuestion } from './dialogs.js';
 import { drafts, isChanged } from './drafts.js';
 import { redraw, useFeed, useRedraw } from './feeds.js';
 import { EventsPage } from './events.js';
@@ -42,6 +42,10 @@ function App() {
     const trouble = isUnknown ? 'State unknown' : cluster?.writesRefused && 'Writes refused';
     document.title = `${trouble || title} · Diststore`;
   });
+
+  useEffect(() => {
+    if (needsToken) cancelQuestion();
+  }, [needsToken]);
 
   const tokenLabel = access?.name ?? (hasToken() ? 'Token' : 'Use a token');
   const showsView = access && !needsToken && (needState.includes(View) ? cluster : state.last);
@@ -120,5 +124,6 @@ function TokenForm({ access, error }) {
 }
 
 addEventListener('hashchange', redraw);
+addEventListener('hashchange', cancelQuestion);
 addEventListener('beforeunload', askBeforeLeaving);
 render(html`<${App} />`, document.body);

@@ -28,11 +28,14 @@ export function textOf(data, type, isWhole) {
   }
 }
 
+/** True for a type of one JSON value. Others, such as application/stream+json, have one in each line. */
+const isJson = (/** @type {string} */ type) => /[/+]json\s*(;|$)/i.test(type) && !/\/stream\+json/i.test(type);
+
 /** Returns an error if the type is JSON and the text is not. @type {(text: string, type: string) => ApiError | null} */
 export function jsonErrorOf(text, type) {
-  if (!/\bjson\b/.test(type)) return null;
+  if (!isJson(type)) return null;
   try {
-    JSON.parse(text);
+    JSON.parse(text.replace(/^\uFEFF/, ''));
     return null;
   } catch (error) {
     return new ApiError(400, 'bad-request', `this is no valid JSON (${/** @type {Error} */ (error).message})`);
@@ -60,7 +63,7 @@ export function Content({ entry: { data, text, contentType: type, size } }) {
 
 /** Indents JSON by its tokens. JSON.parse would change long numbers. @type {(text: string, type: string) => string} */
 export function pretty(text, type) {
-  if (jsonErrorOf(text, type) || !/\bjson\b/.test(type)) return text;
+  if (jsonErrorOf(text, type) || !isJson(type)) return text;
   let depth = 0;
   const newLine = () => `\n${'  '.repeat(depth)}`;
   /** @param {string} token */

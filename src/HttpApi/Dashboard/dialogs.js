@@ -33,6 +33,9 @@ export function ask({ title, text, action, isDangerous }) {
   });
 }
 
+/** Cancels the open question, because its screen or its access token is gone. */
+export const cancelQuestion = () => document.querySelector('dialog')?.close('no');
+
 /** Says why something failed. */
 export const Failure = ({ error }) => (error ? html`<p class="failure" role="alert">${explain(error)}</p>` : null);
 

@@ -3,7 +3,7 @@
 
 import { ApiError, write } from './api.js';
 import { jsonErrorOf } from './content.js';
-import { isEditable, pathOf, readEntry, replace } from './entry.js';
+import { conditionOf, isEditable, pathOf, readEntry, replace } from './entry.js';
 
 /**
  * @typedef {import('./entry.js').Entry} Entry
@@ -20,6 +20,10 @@ export const drafts = new Map();
 /** @param {Draft} draft */
 export const isChanged = draft => Object.keys(draft.changes).length > 0;
 
+/** True if the user has changed at most the expiry of a key that exists. @param {Draft} draft */
+export const keepsValue = ({ base, changes }) =>
+  Boolean(base.version) && changes.text === undefined && changes.contentType === undefined;
+
 /** Returns the entry whose text and type stay, unless the user changes them. @param {Draft} draft */
 export const keptOf = ({ base, newer }) => (newer?.version && isEditable(newer) ? newer : base);
 
@@ -28,24 +32,32 @@ export const keptOf = ({ base, newer }) => (newer?.version && isEditable(newer) 
  * @type {(key: string, draft: Draft) => Promise<void>}
  */
 export async function save(key, draft) {
-  const { base, changes } = draft;
-  if (base.version && changes.text === undefined && changes.contentType === undefined) {
-    // This leaves the value alone, so it needs no condition, which a busy key would never meet.
-    if (changes.ttl) await write(`${pathOf(key)}?${new URLSearchParams({ ttl: changes.ttl })}`, { method: 'PATCH' });
-    return;
-  }
-
-  const kept = keptOf(draft);
-  const body = changes.text === undefined ? (kept.text ?? '') : withLineEndsOf(base.text ?? '', changes.text);
-  const contentType = changes.contentType ?? kept.contentType;
-  const problem = jsonErrorOf(body, contentType);
-  if (problem) throw problem;
-  await replace(key, draft.newer ?? base, { body, contentType, ttl: changes.ttl }).catch(async error => {
+  await (keepsValue(draft) ? saveExpiry(key, draft) : saveValue(key, draft)).catch(async error => {
     if (error.status !== 412) throw error;
-    if (!base.version) throw new ApiError(412, error.type, 'this key exists already');
+    if (!draft.base.version) throw new ApiError(412, error.type, 'this key exists already');
     draft.newer = await readEntry(key);
     throw new ApiError(412, error.type, 'the key has changed since you began to edit it');
   });
+}
+
+/** @type {(key: string, draft: Draft) => Promise<void>} */
+async function saveExpiry(key, { base, newer, changes: { ttl } }) {
+  // After the user has seen the conflict, there is no condition, because a busy key would never meet one.
+  const headers = newer ? {} : conditionOf(base);
+  if (ttl) await write(`${pathOf(key)}?${new URLSearchParams({ ttl })}`, { method: 'PATCH', headers });
+}
+
+/** @type {(key: string, draft: Draft) => Promise<void>} */
+async function saveValue(key, draft) {
+  const { base, changes } = draft;
+  const kept = keptOf(draft);
+  const body = changes.text === undefined ? (kept.text ?? '') : withLineEndsOf(base.text ?? '', changes.text);
+  const contentType = changes.contentType ?? kept.contentType;
+
+  // A value that was no valid JSON before, such as one with comments, could otherwise never be saved.
+  const problem = jsonErrorOf(body, contentType);
+  if (problem && !jsonErrorOf(kept.text ?? '', kept.contentType)) throw problem;
+  await replace(key, draft.newer ?? base, { body, contentType, ttl: changes.ttl });
 }
 
 /**

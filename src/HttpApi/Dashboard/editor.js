@@ -3,7 +3,7 @@
 import { html, useLayoutEffect, useRef } from './vendor.js';
 import { act, Button, dismiss, isRunning, Obstacle, Outcome } from './actions.js';
 import { Content } from './content.js';
-import { drafts, isChanged, keptOf, save } from './drafts.js';
+import { drafts, isChanged, keepsValue, keptOf, save } from './drafts.js';
 import { absent, isEditable, plainText } from './entry.js';
 import { redraw } from './feeds.js';
 import { describeEntry, duration, secondsUntil } from './format.js';
@@ -58,6 +58,7 @@ export function Editor({ place, draft, name, isNew, onClosed }) {
   /** @param {KeyboardEvent} event */
   const onKeyDown = event => event.key === 'Enter' && event.target instanceof HTMLInputElement && submit();
   const { expiresAt } = newer ?? draft.base;
+  const insistence = keepsValue(draft) ? 'Save anyway' : 'Replace it with mine';
   const staysForever = changes.ttl === 'none';
   const remaining = expiresAt && !staysForever ? `unchanged: ${duration(secondsUntil(expiresAt))}` : 'never';
   return html`
@@ -81,7 +82,7 @@ export function Editor({ place, draft, name, isNew, onClosed }) {
       <p class="buttons">
         <${Button} place=${place} run=${close}>${newer ? 'Take theirs' : 'Cancel'}<//>
         <${Button} place=${place} obstacle=${obstacle} kind=${newer ? 'danger' : 'main'} run=${submit}>
-          ${newer ? 'Replace it with mine' : 'Save'}
+          ${newer ? insistence : 'Save'}
         <//>
       </p>
       <${Obstacle} reason=${obstacle} />

@@ -63,7 +63,9 @@ function Pages({ name, version }) {
     let isWanted = true;
     const show = (answer, failure) => {
       if (!isWanted) return;
-      if (answer) setPage(answer);
+      const isBeyondEnd = answer?.elements.length === 0 && answer.length > 0 && offset > 0; // the key has shrunk
+      if (isBeyondEnd) setOffset(-pageRows);
+      else if (answer) setPage(answer);
       setError(failure);
     };
     readElements(name, offset, pageRows).then(

@@ -14,7 +14,8 @@ import { askPrimary, isNew, mayWrite, obstacleTo, Unknown } from './present.js';
 
 /**
  * @typedef {import('./entry.js').Entry} Entry
- * @typedef {{version: string, contentType: string, size: number, kept: boolean, value?: string}} Former
+ * @typedef {{version: string, contentType: string, size: number, kept: boolean, value?: string,
+ *   expiresAt?: string}} Former
  * @typedef {{time: string, token: string | null, version: string, deleted: boolean, former: Former | null,
  *   deployment?: string}} Change
  */
@@ -39,7 +40,8 @@ export function History({ place, name, entry }) {
   const restore = former => {
     const work = async () => {
       const whole = former.value === undefined ? await readFormer(name, former.version) : former;
-      await replace(name, entry, { body: dataOf(whole), contentType: former.contentType }).catch(error => {
+      const replaced = { ...entry, expiresAt: former.expiresAt ?? null };
+      await replace(name, replaced, { body: dataOf(whole), contentType: former.contentType }).catch(error => {
         throw error.status === 412
           ? new ApiError(412, error.type, 'another client has changed this key meanwhile')
           : error;
@@ -47,16 +49,20 @@ export function History({ place, name, entry }) {
       return `Restored the value of version ${former.version}.`;
     };
     const title = `Return ${nameInDatabase(name)} to version ${former.version}?`;
-    act(place, 'Restoring', work, { title, text: 'The present expiry stays.', action: 'Restore' });
+    const text = former.expiresAt ? `It expires at ${moment(former.expiresAt)}, as then.` : 'It does not expire.';
+    act(place, 'Restoring', work, { title, text, action: 'Restore' });
   };
   const obstacle = drafts.has(place) ? 'the editor is open' : obstacleTo('write');
 
   /** @type {(change: Change, index: number) => unknown} */
   const row = ({ time, token, version, deleted, former, deployment }, index) => {
-    // A record has only the value that it replaced. The value that it wrote is in the next record, or is the entry.
-    const successor = changes[index - 1]?.former;
-    let after = successor?.version === version ? textOfFormer(successor) : null;
-    if (version === entry.version && isEditable(entry)) {
+    // A record has only the state that it replaced. The state that it wrote is in the next record, or is the entry. A
+    // write of the same value in between changes the version without a record, and so does a gap in the history.
+    const later = index === 0 ? entry : changes[index - 1].former;
+    const isFollowed = later?.version && (later.version === version || new Date(time) >= new Date(completeSince));
+    const written = isFollowed && !deleted ? later : null;
+    let after = written && written !== entry ? textOfFormer(changes[index - 1].former) : null;
+    if (written === entry && isEditable(entry)) {
       after = pretty(entry.text ?? '', entry.contentType);
     }
     const verb = former ? 'changed' : 'created';
@@ -67,6 +73,7 @@ export function History({ place, name, entry }) {
       <li key=${version}>
         <p><time>${moment(time)}</time> <b>${what}</b> <span class="soft">version ${version}${origin}</span></p>
         ${note && html`<${DeploymentNote} note=${note} />`}
+        ${former && written && otherChanges(former, written).map(text => html`<p>${text}</p>`)}
         <${Difference} before=${textOfFormer(former)} after=${deleted ? '' : after} former=${former} />
         ${
           former?.kept &&
@@ -84,6 +91,21 @@ export function History({ place, name, entry }) {
       ${feed.value && html`<p class="hint">${history ? 'All' : 'No'} changes since ${moment(completeSince)}.</p>`}
       <ol class="history">${changes.map(row)}</ol>
     </section>`;
+}
+
+/**
+ * Describes the changes of the type and the expiry. A renewed expiry has no record, so its time is not compared.
+ * @type {(before: Former, after: {contentType: string, expiresAt?: string | null}) => string[]}
+ */
+function otherChanges(before, after) {
+  const texts = [];
+  if (before.contentType !== after.contentType) {
+    texts.push(`The type changed from ${before.contentType} to ${after.contentType}.`);
+  }
+  if (Boolean(before.expiresAt) !== Boolean(after.expiresAt)) {
+    texts.push(after.expiresAt ? 'It got an expiry.' : 'Its expiry was removed.');
+  }
+  return texts;
 }
 
 /**

@@ -97,7 +97,7 @@ function listItem(row, search, openKey) {
   return html`
     <li key=${row.key}>
       <a aria-current=${row.key === openKey ? 'true' : null} href=${link({ key: row.key, ...search })}>
-        ${match ? nameInDatabase(row.key) : nameOf(row.key, prefix)}
+        ${match || row.isEncoded ? nameInDatabase(row.key) : nameOf(row.key, prefix)}
       </a>
       <small>${typeAndLength(row)}${expiry(row.expiresAt)}</small>
     </li>`;

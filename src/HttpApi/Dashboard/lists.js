@@ -4,15 +4,19 @@
 import { html, useEffect, useMemo } from './vendor.js';
 import { Failure } from './dialogs.js';
 import { redraw } from './feeds.js';
+import { exactTime, now } from './format.js';
 
 /**
  * @typedef {{rows: any[], next?: any}} Rows `next` is where to go on: undefined at the start, and null at the end
- * @typedef {{rows?: any[], next?: any, error?: any, isReading?: boolean, isDue?: boolean, isLeft?: boolean}} List
+ * @typedef {{rows?: any[], next?: any, error?: any, isReading?: boolean, isDue?: boolean, isLeft?: boolean,
+ *   readAt?: number, staleAt?: number}} List
  */
 
 export const pageRows = 100;
 const maxRequests = 200; // for one click of the user
 const minPauseMs = 500;
+const followMs = 5_000; // a list that is read quickly is read again after this time
+const maxQuickMs = 250;
 
 /**
  * Returns the rows that were found so far, and the functions `refresh` and `more`.
@@ -33,12 +37,13 @@ export function useList(search, version, addPage) {
       for (let i = 0; i < requests && found.next !== null && found.rows.length < list.wanted && !list.isLeft; i++) {
         found = await addPage(found);
       }
-      Object.assign(list, found, { error: null });
+      Object.assign(list, found, { error: null, readAt: now() });
     } catch (error) {
       list.error = error;
       list.isDue = list.error.isOutage;
     }
     list.isReading = false;
+    list.staleAt = !list.error && Date.now() - began <= maxQuickMs ? Date.now() + followMs : undefined;
     list.pauseUntil = Date.now() + Math.max(minPauseMs, 2 * (Date.now() - began));
     redraw();
   };
@@ -50,7 +55,8 @@ export function useList(search, version, addPage) {
 
   // The page is redrawn every second, which starts a refresh that is due. The pause limits the load on the primary.
   useEffect(() => {
-    if (!list.isDue || list.isReading || Date.now() < list.pauseUntil) return;
+    const isDue = list.isDue || Date.now() >= (list.staleAt ?? Infinity);
+    if (!isDue || list.isReading || Date.now() < list.pauseUntil) return;
     list.isDue = false;
     read({ rows: [] }, list.allowed);
   });
@@ -67,10 +73,18 @@ export function useList(search, version, addPage) {
 
 /** Says why a list is empty, or offers more. @param {{list: ReturnType<typeof useList>, none: string}} props */
 export function ListEnd({ list, none }) {
-  if (list.error) return html`<${Failure} error=${list.error} />`;
-  if (!list.rows) return html`<p class="soft">Reading …</p>`;
-  if (list.next === null) return list.rows.length === 0 && html`<p class="soft">${none}</p>`;
+  if (!list.error && !list.rows) return html`<p class="soft">Reading …</p>`;
+  const refresh = () => {
+    list.refresh();
+    redraw();
+  };
+  const isComplete = list.next === null;
+  const emptyText = isComplete ? none : 'Nothing was found so far.';
   return html`
-    ${list.rows.length === 0 && html`<p class="soft">Nothing was found so far.</p>`}
-    <button disabled=${list.isReading} onClick=${list.more}>Show more</button>`;
+    <${Failure} error=${list.error} />
+    ${!list.error && list.rows?.length === 0 && html`<p class="soft">${emptyText}</p>`}
+    ${!list.error && !isComplete && html`<button disabled=${list.isReading} onClick=${list.more}>Show more</button>`}
+    <p class="soft read-at">
+      ${list.readAt && `Read at ${exactTime(list.readAt)} `}<button class="quiet" onClick=${refresh}>Refresh</button>
+    </p>`;
 }

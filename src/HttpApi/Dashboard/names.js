@@ -12,6 +12,17 @@ export const databaseOf = key => Number(databasePrefix.exec(key)?.[1] ?? 0);
 /** Returns the name that the clients of its database know. */
 export const nameInDatabase = key => key.replace(databasePrefix, '');
 
+/**
+ * Returns the stored form of a Redis client's name that begins like a stored key, such as redis/config in database 0;
+ * null for other names. `key` has the prefix of its database.
+ */
+export function encodedOf(key) {
+  const database = databaseOf(key);
+  const name = nameInDatabase(key);
+  if (!name.startsWith(database === 0 ? 'redis/' : '%/')) return null;
+  return `redis/${database}/%/${name.replace(/[^!-$&-~]/gu, character => encodeURIComponent(character.toWellFormed()))}`;
+}
+
 /** Returns the key through its last slash or colon. */
 export const folderOf = key => key.slice(0, Math.max(key.lastIndexOf('/'), key.lastIndexOf(':')) + 1);
 

@@ -9,7 +9,7 @@ import { Nodes } from './nodes.js';
 import { Numbers } from './numbers.js';
 import { Queues } from './queues.js';
 import { bytes, count, percent, since, withLocalTimes } from './format.js';
-import { useDatabases } from './present.js';
+import { mayReadAll, useDatabases } from './present.js';
 import { findingsOf, situationOf, withAbsent } from './situation.js';
 import { Slow } from './slow.js';
 
@@ -23,6 +23,16 @@ export function Overview({ cluster: reported, stats }) {
       <p class="lead">${why}</p>
     </div>
     <${Findings} findings=${findingsOf(cluster)} />
+    <${mayReadAll() ? Details : ForPrefixToken} cluster=${cluster} stats=${stats} events=${events} />`;
+}
+
+const ForPrefixToken = ({ cluster }) => html`
+  <${Nodes} cluster=${cluster} />
+  <${Queues} />
+  <p class="soft">Rates, events, hot keys and slow commands need a token that may read all keys.</p>`;
+
+function Details({ cluster, stats, events }) {
+  return html`
     <${Numbers} events=${events.value?.events} />
     <${Nodes} cluster=${cluster} stats=${stats} />
     <${Figures} cluster=${cluster} stats=${stats} events=${events.value} />

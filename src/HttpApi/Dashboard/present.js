@@ -18,6 +18,9 @@ export function rules() {
 
 export const isAdmin = () => rules()[0].role === 'admin';
 
+/** False for a token with prefixes, which may not see what describes the whole cluster. */
+export const mayReadAll = () => rules().some(rule => rule.prefix === '');
+
 /** @param {string} key */
 export const mayWrite = key => rules().some(rule => rule.role !== 'read' && key.startsWith(rule.prefix));
 

@@ -1,8 +1,8 @@
 // A search for keys: by a prefix or a pattern, in one database, and within the rules of the access token.
 
 import { pageRows } from './lists.js';
-import { databaseOf, folderBelow, prefixOf } from './names.js';
-import { listKeys, scopesOf } from './present.js';
+import { databaseOf, encodedOf, folderBelow, prefixOf } from './names.js';
+import { listKeys, rules, scopesOf } from './present.js';
 
 /** @typedef {{prefix: string, match?: string}} Search every key that is found begins with `prefix` */
 
@@ -11,19 +11,28 @@ const lastInFolder = '\u{10FFFF}'; // sorts after the keys of a folder, so the n
 /** Returns the parameters of the address for the text of the search field. @param {string} text */
 export const searchFor = text => (/[*?]|\[.+\]/.test(text) ? { match: text } : { prefix: text });
 
+/** Adds the place of the Redis names that are stored in another form, unless the prefix has it. @param {string} prefix */
+function allScopesOf(prefix) {
+  const encoded = encodedOf(prefix);
+  const isElsewhere = encoded && !encoded.startsWith(prefix) && rules().some(rule => encoded.startsWith(rule.prefix));
+  return isElsewhere ? [...scopesOf(prefix), encoded] : scopesOf(prefix);
+}
+
 /**
  * Adds the next page of matches, or of the keys and folders below the prefix. It skips the rest of a folder or of
  * another database, however large that is.
  * @type {(search: Search, found: import('./lists.js').Rows) => Promise<import('./lists.js').Rows>}
  */
-export async function addKeys({ prefix, match }, { rows, next = { scopes: scopesOf(prefix), after: '' } }) {
+export async function addKeys({ prefix, match }, { rows, next = { scopes: allScopesOf(prefix), after: '' } }) {
   const [scope, ...others] = next.scopes;
+  const isEncoded = scope === encodedOf(prefix);
+  const pattern = match && isEncoded ? encodedOf(match) : match;
   const query = { prefix: scope, after: next.after };
-  const page = await listKeys(match ? { ...query, match, limit: '1000' } : { ...query, limit: `${pageRows}` });
+  const page = await listKeys(pattern ? { ...query, match: pattern, limit: '1000' } : { ...query, limit: `${pageRows}` });
   rows = [...rows];
   for (const header of page.keys.filter(({ key }) => databaseOf(key) === databaseOf(prefix))) {
-    const folder = match ? undefined : folderBelow(prefix, header.key);
-    if (folder === undefined || rows.at(-1)?.folder !== folder) rows.push({ ...header, folder });
+    const folder = match || isEncoded ? undefined : folderBelow(prefix, header.key);
+    if (folder === undefined || rows.at(-1)?.folder !== folder) rows.push({ ...header, folder, isEncoded });
   }
 
   if (!page.next) return { rows, next: others.length > 0 ? { scopes: others, after: '' } : null };

@@ -102,10 +102,11 @@ public sealed class ScriptTests : IAsyncLifetime
             await RunAsync(
                 $$"""
                 diststore {{command}} -- sh -c 'trap "touch got" {{signal}}; sleep 100 & echo $! >worker; wait; wait' &
+                echo $! >wrapper
                 await_ '[ -s worker ]'
                 kill -{{signal}} $!
                 await_ '[ -e got ]'
-                runs worker && runs <(echo $!) && echo the worker runs
+                runs worker && runs wrapper && echo the worker runs
                 kill $(cat worker) $!; wait
                 """
             )

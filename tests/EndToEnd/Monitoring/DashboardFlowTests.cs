@@ -18,6 +18,9 @@ public sealed class DashboardFlowTests(DashboardTests.Machine machine)
             The_expiry_ignores_a_wrong_clock_of_the_server,
             A_new_key_is_in_the_chosen_database,
             A_conflict_keeps_my_line_ends_and_their_expiry,
+            A_new_expiry_does_not_hit_their_value_unseen,
+            Other_kinds_of_JSON_are_saved_and_a_foreign_type_is_refused,
+            The_history_shows_each_change_and_restores_an_expiry,
             A_draft_stays_while_the_user_is_elsewhere,
             A_busy_key_can_be_deleted,
             Any_value_can_be_read_whole_and_get_another_expiry
@@ -34,6 +37,8 @@ public sealed class DashboardFlowTests(DashboardTests.Machine machine)
             Live_changes_follow_the_search_from_now_on,
             A_list_keeps_its_length_and_loses_expired_keys,
             A_field_of_a_large_hash_is_found,
+            A_folder_finds_a_new_key_and_a_page_follows_a_list_that_shrinks,
+            A_name_like_that_of_a_database_is_found_and_back_ends_its_question,
             The_keyboard_reaches_the_editor_and_a_long_name_fits,
             Six_tabs_follow_their_keys
         );
@@ -92,6 +97,56 @@ public sealed class DashboardFlowTests(DashboardTests.Machine machine)
         await ui.ClickAsync("Save");
         await SaveAsync(ui, "Replace it with mine");
         Assert.Equal(("a\r\nc\r\n", expiry), (await ReadAsync("edit/lines"), await ExpiryAsync("edit/lines")));
+    }
+
+    private async Task A_new_expiry_does_not_hit_their_value_unseen(Dashboard ui)
+    {
+        await PutAsync("edit/shared", "old");
+        await ui.EditAsync("edit/shared", "old");
+        await ui.Page.GetByLabel("Expires after seconds").FillAsync("800");
+        await PutAsync("edit/shared", "theirs");
+        await ui.ClickAsync("Save");
+        await ui.SeeAsync("Another client has changed this key");
+        Assert.Null(await ExpiryAsync("edit/shared"));
+        await SaveAsync(ui, "Save anyway");
+        Assert.NotNull(await ExpiryAsync("edit/shared"));
+    }
+
+    private async Task Other_kinds_of_JSON_are_saved_and_a_foreign_type_is_refused(Dashboard ui)
+    {
+        foreach (
+            (string type, string text) in new[]
+            {
+                ("application/json", "\uFEFF{}"),
+                ("application/stream+json", "1\n2"),
+            }
+        )
+        {
+            await PutAsync($"edit/{text.Length}{type.Length}", "old");
+            await ui.EditAsync($"edit/{text.Length}{type.Length}", text);
+            await ui.Page.GetByLabel("Type").FillAsync("text/日本語");
+            await ui.ClickAsync("Save");
+            await ui.SeeAsync("only ASCII characters");
+            await ui.Page.GetByLabel("Type").FillAsync(type);
+            await SaveAsync(ui);
+        }
+    }
+
+    private async Task The_history_shows_each_change_and_restores_an_expiry(Dashboard ui)
+    {
+        await RedisAsync("SET config/edit 1");
+        await RedisAsync("SET config/edit 2");
+        await RedisAsync("SET config/edit 2");
+        await RedisAsync("EXPIRE config/edit 900");
+        string? expiry = await ExpiryAsync("config/edit");
+        await RedisAsync("DEL config/edit");
+        await ui.GoAsync("keys?key=config/edit");
+        await ui.Region("History").Locator("ins").GetByText("2").WaitForAsync();
+        await ui.SeeAsync("It got an expiry");
+        await ui.Region("History").GetByRole(AriaRole.Button).First.ClickAsync();
+        await ui.AgreeAsync();
+        await ui.SeeAsync("Restored");
+        Assert.Equal(expiry, await ExpiryAsync("config/edit"));
     }
 
     private async Task A_draft_stays_while_the_user_is_elsewhere(Dashboard ui)
@@ -241,6 +296,34 @@ public sealed class DashboardFlowTests(DashboardTests.Machine machine)
         await ui.Page.GetByLabel("Field contains").FillAsync("f249");
         await ui.SeeAsync("^v2499$");
         Assert.Equal(11, await ui.Region("Value").Locator("tbody tr").CountAsync());
+    }
+
+    private async Task A_folder_finds_a_new_key_and_a_page_follows_a_list_that_shrinks(Dashboard ui)
+    {
+        await ui.GoAsync("keys?prefix=later/");
+        await ui.SeeAsync("No key begins with later/");
+        await ui.SeeAsync("Read at");
+        await RedisAsync($"RPUSH later/list {string.Join(' ', Enumerable.Range(0, 60).Select(static i => $"e{i}"))}");
+        await ui.ClickAsync("Refresh");
+        await ui.Link("list").ClickAsync();
+        await ui.ClickAsync("Next");
+        await ui.SeeAsync("^e20$");
+        await ui.ClickAsync("Next");
+        await ui.SeeAsync("^e59$");
+        await RedisAsync("LTRIM later/list 0 4");
+        await ui.SeeAsync("^e4$");
+    }
+
+    private async Task A_name_like_that_of_a_database_is_found_and_back_ends_its_question(Dashboard ui)
+    {
+        await RedisAsync("SET redis/config x");
+        await ui.GoAsync("keys");
+        await ui.Page.GetByLabel("Search").FillAsync("redis/config");
+        await ui.Link("redis/0/%/redis/config").ClickAsync();
+        await ui.ClickAsync("Delete");
+        await ui.Page.Locator("dialog").WaitForAsync();
+        await ui.Page.GoBackAsync();
+        await Dashboard.GoneAsync(ui.Page.Locator("dialog"));
     }
 
     private async Task The_keyboard_reaches_the_editor_and_a_long_name_fits(Dashboard ui)

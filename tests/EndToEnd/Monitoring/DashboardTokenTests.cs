@@ -111,6 +111,9 @@ public sealed class DashboardTokenTests(DashboardTests.Machine machine)
         Assert.DoesNotContain("for admins", await ui.Page.ContentAsync(), StringComparison.Ordinal);
         Assert.Equal(1, await ui.Rows.CountAsync());
         Assert.Equal(0, await ui.Region("Live changes").Or(ui.Link("New key")).CountAsync());
+        await ui.GoAsync("");
+        await ui.SeeAsync("need a token that may read all keys");
+        Assert.Equal(0, await ui.Page.Locator(".failure").CountAsync());
 
         await SignOutAsync(ui);
     }
@@ -124,7 +127,13 @@ public sealed class DashboardTokenTests(DashboardTests.Machine machine)
         await ui.Button("Download").WaitForAsync();
         Assert.Equal(0, await ui.Button("Edit").Or(ui.Button("Delete")).CountAsync());
         await ui.Link("mine/a").ClickAsync();
-        await ui.Button("Edit").WaitForAsync();
+        await ui.ClickAsync("Delete");
+        await ui.Page.Locator("dialog").WaitForAsync();
+
+        // The other steps need this token, so the page only learns that it is revoked.
+        await ui.Page.RouteAsync("**/v1/cluster", static route => route.FulfillAsync(new() { Status = 401 }));
+        await Dashboard.GoneAsync(ui.Page.Locator("dialog"));
+        await ui.Page.UnrouteAsync("**/v1/cluster");
         await SignOutAsync(ui);
     }
 
