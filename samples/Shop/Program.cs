@@ -10,7 +10,7 @@ using ZiggyCreatures.Caching.Fusion;
 
 WebApplicationBuilder builder = WebApplication.CreateBuilder(args);
 
-builder.Configuration.AddDiststore("shop/settings/");
+builder.Configuration.AddDiststore("config/shop/");
 builder.Services.AddDiststoreClient().Bind(builder.Configuration.GetSection("Diststore"));
 builder.Services.AddHealthChecks().AddDiststore();
 builder.Services.AddHostedService<OfferJob>();

@@ -229,7 +229,7 @@ internal sealed record TokenBody(string Name, string Role, string Id, string? Pr
 
 internal sealed record RuleBody(string Role, string Prefix);
 
-// Has exactly one of Set, Create, Revoke and Apply. AllowRevocation is null unless true: older servers refuse it.
+// Has exactly one of Set, Create, Revoke and Apply.
 internal sealed record ConfigurationRequest(
     NewValueBody? Set = null,
     NewTokenBody? Create = null,
@@ -237,7 +237,7 @@ internal sealed record ConfigurationRequest(
     string? Apply = null,
     string? Keep = null,
     bool AllowEvictionOrWriteStop = false,
-    bool? AllowRevocation = null
+    bool AllowRevocation = false
 );
 
 internal sealed record NewValueBody(string Name, string Value);

@@ -29,7 +29,7 @@ public sealed partial class ShopTests(ITestOutputHelper output)
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={redisPort}"] }
         );
-        await cluster[1].Http.PostUntilDoneAsync("shop/settings/Banner", "Free delivery", cluster.Tails);
+        await cluster[1].Http.PostUntilDoneAsync("config/shop/Banner", "Free delivery", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         using var folder = new TempDirectory();
         Uri[] shops =
