@@ -56,7 +56,7 @@ internal sealed class SlowCommand(SharedOptions shared)
         [
             .. starved.Select(static warning => $"{warning}."),
             .. Describe(slow),
-            .. rows is [] ? ["No command has taken 10 ms in the last hour."] : commands.Prepend(""),
+            .. rows is [] ? ["No command has taken 10 ms at this primary in the last hour."] : commands.Prepend(""),
         ];
         return await PrintAsync(parsed, slow, EscapedText.ForTerminal(string.Join('\n', lines)));
     }
@@ -65,7 +65,7 @@ internal sealed class SlowCommand(SharedOptions shared)
     {
         if (slow.Writes is not { } times)
         {
-            return [$"The primary {slow.Primary} has had no writes in the last minutes."];
+            return [$"The primary {slow.Primary} has completed no write in the last minutes, or since it took over."];
         }
 
         double sum = times.Queue + times.Evaluation + times.Disk + times.OtherMaster;

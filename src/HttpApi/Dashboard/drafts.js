@@ -20,9 +20,11 @@ export const drafts = new Map();
 /** @param {Draft} draft */
 export const isChanged = draft => Object.keys(draft.changes).length > 0;
 
-/** True if the user has changed at most the expiry of a key that exists. @param {Draft} draft */
-export const keepsValue = ({ base, changes }) =>
-  Boolean(base.version) && changes.text === undefined && changes.contentType === undefined;
+/** True if the user has changed at most the expiry, and the value needs no writing. @param {Draft} draft */
+export function keepsValue({ base, newer, changes }) {
+  const mustReturn = newer && !newer.version && isEditable(base); // another client has deleted it
+  return Boolean(base.version) && !mustReturn && changes.text === undefined && changes.contentType === undefined;
+}
 
 /** Returns the entry whose text and type stay, unless the user changes them. @param {Draft} draft */
 export const keptOf = ({ base, newer }) => (newer?.version && isEditable(newer) ? newer : base);

@@ -138,7 +138,7 @@ function Difference({ before, after, former }) {
   if (lines?.length === 0) return html`<p class="soft">The text is the same.</p>`;
   if (lines) return html`<pre tabindex="0">${lines.map(([tag, line]) => html`<${tag}>${line}<//>`)}</pre>`;
   const replaced =
-    former && `It replaced ${bytes(former.size)}${former.kept ? '' : ', which are not available'}.`;
+    former && `It replaced ${bytes(former.size)}${former.kept ? '' : '; that value has expired or was not kept'}.`;
   return html`<p class="soft">No difference can be shown. ${replaced}</p>`;
 }
 

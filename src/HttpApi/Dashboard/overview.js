@@ -38,6 +38,7 @@ function Details({ cluster, stats, events }) {
     <${Figures} cluster=${cluster} stats=${stats} events=${events.value} />
     <div class="row">
       <div class="column">
+        <${Slow} />
         <section class="card">
           <h2>Cluster</h2>
           <p class="hint">The size of a node shows how many reads it answers itself.</p>
@@ -56,7 +57,6 @@ function Details({ cluster, stats, events }) {
           <p class="hint">What changed, and why.</p>
           <${NewestEvents} feed=${events} limit=${6} />
         </section>
-        <${Slow} />
       </div>
     </div>`;
 }

@@ -15,11 +15,15 @@ public sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure?>
     private Task? _probing; // guarded by _lock
     private volatile Outage? _outage; // null until a probe has failed
     private volatile string? _reason; // of the last probe that has got an answer
+    private int _waiting; // interlocked
 
     internal ClusterCalls Cluster => cluster;
 
     /// <summary>Completes when the present outage ends. It is complete if there is none.</summary>
     public Task Recovery => _outage?.Probing ?? Task.CompletedTask;
+
+    /// <summary>The number of requests that wait for their next attempt.</summary>
+    public int Waiting => Volatile.Read(ref _waiting);
 
     /// <summary>The reason why a probe was refused; null if there is no outage, or no answer yet.</summary>
     public string? Reason => _outage is null ? null : _reason;
@@ -60,6 +64,8 @@ public sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure?>
             return _probing;
         }
     }
+
+    internal void CountWaiting(int change) => Interlocked.Add(ref _waiting, change);
 
     private async Task ProbeUntilServedAsync(TaskCompletionSource ended)
     {

@@ -48,7 +48,7 @@ public sealed class RequestWait(OutageMonitor outages, IWaitingClient? client, l
     {
         bool isFirst = !_hasWaited;
         _hasWaited = true;
-        return isFirst && outages.Recovery.IsCompleted ? new(true) : BeginLateAttemptAsync();
+        return isFirst && outages.Recovery.IsCompleted ? new(true) : BeginCountedAttemptAsync();
     }
 
     /// <summary>Notes that an attempt has failed. The next one waits for a pause, and for a successful probe.</summary>
@@ -113,6 +113,19 @@ public sealed class RequestWait(OutageMonitor outages, IWaitingClient? client, l
 
     /// <summary>Returns true if the client has given up.</summary>
     public bool HasClientGivenUp() => client?.HasGivenUp(isDelayed: Elapsed >= WaitTimes.DisconnectCheckDelay) == true;
+
+    private async ValueTask<bool> BeginCountedAttemptAsync()
+    {
+        outages.CountWaiting(1);
+        try
+        {
+            return await BeginLateAttemptAsync();
+        }
+        finally
+        {
+            outages.CountWaiting(-1);
+        }
+    }
 
     private async ValueTask<bool> BeginLateAttemptAsync()
     {

@@ -22,6 +22,7 @@ public sealed class WriteCalls
 
     private readonly ClusterCalls _cluster;
     private readonly Random _random;
+    private readonly Guid _processId = Guid.NewGuid();
     private volatile KnownPrimary? _primary;
 
     /// <param name="cluster">The cluster.</param>
@@ -212,7 +213,9 @@ public sealed class WriteCalls
     // A primary that accepts writes answers a token without a position with its committed position, and writes nothing.
     private async Task<ProbeFailure?> ProbeAsync()
     {
-        WriteResult result = await WriteAsync(new CommandRequest([], NewToken() with { Position = null }));
+        WriteResult result = await WriteAsync(
+            new CommandRequest([], NewToken() with { Position = null }, Waiting: new(_processId, Outages.Waiting))
+        );
         return result.Committed is null ? new ProbeFailure(result.Detail, result.Outcome == WriteOutcome.Busy) : null;
     }
 

@@ -32,7 +32,7 @@ public sealed class WhySlowTests(ITestOutputHelper output)
 
         Assert.EndsWith("an admin has sent SCRIPT KILL", await running);
         await cluster.CheckClientsAsync();
-        await SeeAsync(cluster, "slow", @"Z\t\d{4,}\t\d\t\d+\tEVAL\t.*secret-name");
+        await SeeAsync(cluster, "slow", @"Z\t\d{4,}\t1\t4\tEVAL\t.*secret-name");
         string said =
             await SeeAsync(cluster, "events", "EVAL .* has held up all writes for")
             + await SeeAsync(cluster, "check", "EVAL .* has held up all writes for")

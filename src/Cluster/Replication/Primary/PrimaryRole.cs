@@ -212,6 +212,7 @@ internal sealed class PrimaryRole
     public void End()
     {
         State.End();
+        Costs.Commands.KillScripts(); // their results are discarded, and they would keep the thread from the next role
         _writes.FailAll("the primary changed before the write was acknowledged", WriteOutcome.NotPrimary);
         Watchers.Wake();
         Broker.Wake();

@@ -27,6 +27,7 @@ namespace Diststore.Core.Model.Commands;
 /// the primary may hold other writes back briefly, until the next request with this id arrives.
 /// </param>
 /// <param name="NeedsKeyReports">True if the sender wants a <see cref="KeyReport"/> for each pipeline.</param>
+/// <param name="Waiting">In a probe: the writes that wait in its process, which the primary cannot count itself.</param>
 [GenerateSerializer, Immutable, Alias("diststore.commandrequest")]
 public sealed record CommandRequest(
     [property: Id(0)] Command[][] Pipelines,
@@ -36,7 +37,8 @@ public sealed record CommandRequest(
     [property: Id(4)] string[]? Confirmed = null,
     [property: Id(5)] bool IsLarge = false,
     [property: Id(6)] Guid? ReservationId = null,
-    [property: Id(7)] bool NeedsKeyReports = false
+    [property: Id(7)] bool NeedsKeyReports = false,
+    [property: Id(8)] WaitingWrites? Waiting = null
 )
 {
     /// <summary>The size in bytes above which a write, or its reply, travels between processes in chunks.</summary>
@@ -131,6 +133,10 @@ public sealed record CommandRequest(
             ),
         };
 }
+
+/// <summary>The number of writes that wait in a process.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.waitingwrites")]
+public sealed record WaitingWrites([property: Id(0)] Guid Process, [property: Id(1)] int Count);
 
 /// <summary>The result of a pipeline. A request has results only for the pipelines that fit into its batch.</summary>
 /// <param name="Results">

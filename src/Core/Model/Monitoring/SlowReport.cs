@@ -22,7 +22,7 @@ public abstract record PrimaryQuery : StoreCommand
 [GenerateSerializer, Immutable, Alias("diststore.readslow")]
 public sealed record ReadSlow : PrimaryQuery;
 
-/// <summary>Stops the scripts that run as large commands. The reply is one byte with their number.</summary>
+/// <summary>Stops the scripts that run long. The reply is one byte with their number.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.killscripts")]
 public sealed record KillScripts : PrimaryQuery;
 

@@ -7,19 +7,23 @@ using Diststore.Core.Model.Monitoring;
 namespace Diststore.Cluster.Replication.Primary.Costs;
 
 /// <summary>
-/// Keeps the commands that have cost this primary most in the last hour, and knows the large ones that run. Only a
+/// Keeps the commands that have cost this primary most in the last hour, and knows those that run. Only a
 /// command's own time counts, so those that have waited for it never displace it. Node scheduler only.
 /// </summary>
 internal sealed class CostlyCommands(NodeContext context)
 {
     private const int MaxCommands = 50;
-    private const int MaxWaitingClients = 100_000;
+    private const int MaxProcesses = 1000;
     private const int MaxTextLength = 100; // of the texts from a gateway
 
     /// <summary>A command that takes less is not kept.</summary>
     public static readonly TimeSpan MinTime = TimeSpan.FromMilliseconds(10);
 
     private static readonly TimeSpan Retention = TimeSpan.FromHours(1);
+
+    // A command counts as running from this time on. Otherwise SCRIPT KILL could hit any short script of a job queue.
+    private static readonly TimeSpan MinRunningTime = TimeSpan.FromMilliseconds(100);
+
     private static readonly TimeSpan MinHoldUp = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan WarningTime = TimeSpan.FromMinutes(3);
 
@@ -27,10 +31,10 @@ internal sealed class CostlyCommands(NodeContext context)
     private static readonly TimeSpan EventInterval = TimeSpan.FromMinutes(1);
 
     private readonly Dictionary<Source, (CostlyCommand Sum, long EndedAt)> _kept = [];
-    private readonly List<Run> _running = [];
+    private readonly List<CommandClock> _evaluations = []; // on the command threads
 
-    // The connections that the running large write has refused. Each repeats its write, so refusals count no writes.
-    private readonly HashSet<CommandOrigin> _waiting = [];
+    // By process, the most writes that have waited there for the running large write.
+    private readonly Dictionary<Guid, int> _waiting = [];
 
     private HoldUp? _lastHoldUp;
     private HoldUp? _lastEvent;
@@ -41,7 +45,7 @@ internal sealed class CostlyCommands(NodeContext context)
         get
         {
             if (
-                _running.Find(static run => !run.Command.IsQuery) is { } run
+                Running.Find(static run => !run.Command.IsQuery) is { } run
                 && context.TimeSince(run.BeganAt) >= MinHoldUp
             )
             {
@@ -55,6 +59,14 @@ internal sealed class CostlyCommands(NodeContext context)
         }
     }
 
+    private List<Run> Running =>
+        [
+            .. _evaluations
+                .Select(static clock => clock.Running is { } current ? new Run(current, clock) : null)
+                .OfType<Run>()
+                .Where(run => context.TimeSince(run.BeganAt) >= MinRunningTime),
+        ];
+
     /// <summary>Returns the name of a command with its token and its connection.</summary>
     public static string Describe(Command command)
     {
@@ -63,35 +75,62 @@ internal sealed class CostlyCommands(NodeContext context)
         return own.Client is null ? own.Name + token : $"{own.Name}{token} from {own.Client} at {own.Process}";
     }
 
-    /// <summary>Runs the evaluation of a request. Meanwhile a large command is listed, and can be killed.</summary>
-    public Task RunAsync(CommandRequest request, CommandClock clock, Func<Task> evaluate) =>
-        request is { IsLarge: true, Pipelines: [[Command large]] }
-            ? RunLargeAsync(new(large, clock, context.Timestamp), evaluate)
-            : evaluate();
+    /// <summary>Waits for an evaluation. Meanwhile a command that takes long is listed, and can be killed.</summary>
+    public async Task WatchAsync(CommandClock clock, Task evaluation)
+    {
+        _evaluations.Add(clock);
+        try
+        {
+            await evaluation;
+        }
+        finally
+        {
+            _evaluations.Remove(clock);
+        }
+    }
 
-    /// <summary>Counts the clients of a request that waits for a large write.</summary>
-    public void OnRefused(CommandRequest request) =>
-        _waiting.UnionWith(
-            request
-                .Commands.Select(static one => one.Origin)
-                .OfType<CommandOrigin>()
-                .Take(MaxWaitingClients - _waiting.Count)
-        );
+    /// <summary>Counts the writes behind a probe that a large write has refused.</summary>
+    public void OnRefused(CommandRequest request)
+    {
+        if (request.Waiting is var (process, count) && _waiting.Count < MaxProcesses)
+        {
+            _waiting[process] = Math.Clamp(count, _waiting.GetValueOrDefault(process), int.MaxValue / MaxProcesses);
+        }
+    }
 
-    /// <summary>Returns the number of the clients that have waited since the last call.</summary>
+    /// <summary>Returns the number of the writes that have waited since the last call.</summary>
     public int TakeWaiting()
     {
-        int count = _waiting.Count;
+        int count = _waiting.Values.Sum();
         _waiting.Clear();
         return count;
     }
 
-    /// <summary>Stops the large scripts, and returns their number. Others end within a second anyway.</summary>
+    /// <summary>Stops the script that holds up the writes, or else those that only read. Returns their number.</summary>
     public int KillScripts()
     {
-        List<Run> scripts = _running.FindAll(static run => run.Command.Cost == CostClass.Script);
-        scripts.ForEach(static run => run.Clock.Kill());
+        List<Run> scripts = Running.FindAll(static run => run.Command.Cost == CostClass.Script);
+        scripts = scripts.Find(static run => !run.Command.IsQuery) is { } writing ? [writing] : scripts;
+        scripts.ForEach(static run => run.Clock.Kill(run.Current));
         return scripts.Count;
+    }
+
+    /// <summary>
+    /// Reports a hold-up if the evaluation of a batch has taken long. On a busy machine, that takes much longer than the
+    /// processor time of its slow command.
+    /// </summary>
+    public void OnEvaluated(CommandRequest request, PipelineResult[] results, TimeSpan evaluation)
+    {
+        IEnumerable<(Command Command, CommandResult Result)> evaluated = request
+            .Pipelines.Zip(results)
+            .SelectMany(static pair => pair.First.Zip(pair.Second.Results));
+        if (
+            evaluation >= MinHoldUp
+            && evaluated.FirstOrDefault(static one => one.Result.Time >= MinRunningTime).Command is { } slow
+        )
+        {
+            OnHoldUp(slow, evaluation);
+        }
     }
 
     /// <summary>Adds the commands of a request that have taken long.</summary>
@@ -113,7 +152,9 @@ internal sealed class CostlyCommands(NodeContext context)
             {
                 TimeSpan time = results[p].Results[i].Time;
                 time += timePerByte > 0 ? TimeSpan.FromTicks((long)(timePerByte * pipeline[i].SizeBytes)) : default;
-                if (time >= MinTime)
+
+                // A first attempt that has exceeded a limit is listed when it runs again as a large command.
+                if (time >= MinTime && (request.IsLarge || !results[p].Results[i].IsOverLimit))
                 {
                     Add(pipeline[i], time, countWaiting);
                 }
@@ -125,10 +166,10 @@ internal sealed class CostlyCommands(NodeContext context)
     public CostlyCommand[] Read()
     {
         RemoveOld();
-        IEnumerable<CostlyCommand> running = _running.Select(run =>
+        IEnumerable<CostlyCommand> running = Running.Select(run =>
         {
             TimeSpan time = context.TimeSince(run.BeganAt);
-            int waited = run.Command.IsQuery ? 0 : _waiting.Count;
+            int waited = run.Command.IsQuery ? 0 : _waiting.Values.Sum();
             return Summarize(run.Command, context.UtcNow - time, time, waited) with { Running = true };
         });
         return
@@ -152,19 +193,6 @@ internal sealed class CostlyCommands(NodeContext context)
         );
 
     private static string? Cut(string? text) => text?.Length > MaxTextLength ? text[..MaxTextLength] : text;
-
-    private async Task RunLargeAsync(Run run, Func<Task> evaluate)
-    {
-        _running.Add(run);
-        try
-        {
-            await evaluate();
-        }
-        finally
-        {
-            _running.Remove(run);
-        }
-    }
 
     private void Add(Command command, TimeSpan time, Func<int>? countWaiting)
     {
@@ -191,10 +219,6 @@ internal sealed class CostlyCommands(NodeContext context)
         }
 
         _kept[source] = (run, context.Timestamp);
-        if (countWaiting is not null && time >= MinHoldUp)
-        {
-            OnHoldUp(command, time);
-        }
     }
 
     private void OnHoldUp(Command command, TimeSpan time)
@@ -224,7 +248,12 @@ internal sealed class CostlyCommands(NodeContext context)
 
     private sealed record Source(string Name, string? Key, string? Token, string? Machine);
 
-    private sealed record Run(Command Command, CommandClock Clock, long BeganAt);
+    private sealed record Run(RunningCommand Current, CommandClock Clock)
+    {
+        public Command Command => Current.Command;
+
+        public long BeganAt => Current.BeganAt;
+    }
 
     private sealed record HoldUp(string Text, TimeSpan Time, long EndedAt);
 }

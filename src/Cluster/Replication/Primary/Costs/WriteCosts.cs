@@ -62,7 +62,7 @@ internal sealed class WriteCosts(NodeContext context)
 
         if (evaluation + commit >= CostlyCommands.MinTime)
         {
-            AddCommands(writes, count, countQueued, timePerByte: (double)commit.Ticks / Math.Max(1, bytes));
+            AddCommands(writes, count, countQueued, evaluation, timePerByte: (double)commit.Ticks / Math.Max(1, bytes));
         }
     }
 
@@ -72,7 +72,13 @@ internal sealed class WriteCosts(NodeContext context)
             ? [(byte)Commands.KillScripts()]
             : new SlowReport(view.Primary.Name, view.Partner?.Name, _split.Read(), Commands.Read()).Encode();
 
-    private void AddCommands(List<WaitingWrite> writes, int count, Func<int> countQueued, double timePerByte)
+    private void AddCommands(
+        List<WaitingWrite> writes,
+        int count,
+        Func<int> countQueued,
+        TimeSpan evaluation,
+        double timePerByte
+    )
     {
         var waiting = new Lazy<int>(() => Math.Max(0, count - 1) + countQueued() + Commands.TakeWaiting());
         foreach (WaitingWrite write in writes)
@@ -82,6 +88,7 @@ internal sealed class WriteCosts(NodeContext context)
             if (write.Evaluation is { IsReplay: false, Pipelines: { } results })
             {
                 Commands.Add(write.Request, results, () => waiting.Value, isLong ? timePerByte : 0);
+                Commands.OnEvaluated(write.Request, results, evaluation);
             }
         }
     }

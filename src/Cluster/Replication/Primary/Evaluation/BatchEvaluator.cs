@@ -180,7 +180,8 @@ internal sealed class BatchEvaluator(
     }
 
     private Task EvaluateOnThreadAsync(BatchBuilder builder, List<WaitingWrite> writes, Func<bool> mayEvaluateLonger) =>
-        costly.RunAsync(writes[0].Request, builder.Keys.Clock, () =>
+        costly.WatchAsync(
+            builder.Keys.Clock,
             PipelineEvaluator.RunOnAsync(
                 context.Services.CommandThread,
                 context,

@@ -208,6 +208,7 @@ internal sealed class PipelineEvaluator(
     {
         int messageIndex = keys.Messages.Count;
         keys.BeginCommand(maxValueBytes, command.Writer);
+        keys.Clock.Running = hasTimeLimit ? new RunningCommand(command, context.Timestamp) : null;
         bool hasOtherKeys = command.WritesOtherKeys;
         keys.ChangedKeys = hasOtherKeys || _reporter is not null ? [] : null;
         keys.QueriedKeys = hasOtherKeys && _reporter is not null ? [] : null;

@@ -219,7 +219,8 @@ internal sealed class PrimaryQueries(
             Limits = request.IsLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
         };
         PipelineResult[] results = [];
-        await costs.Commands.RunAsync(request, keys.Clock, () =>
+        await costs.Commands.WatchAsync(
+            keys.Clock,
             PipelineEvaluator.RunOnAsync(level.Thread, context, keys, evaluator =>
                 results = evaluator.WithVersions(request, evaluator.Evaluate(request))
             )
