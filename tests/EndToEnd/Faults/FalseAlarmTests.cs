@@ -32,10 +32,13 @@ public sealed class FalseAlarmTests(ITestOutputHelper output)
         using ChildProcess first = ChildProcess.Start(directory.Path, "loop", loop);
         using ChildProcess second = ChildProcess.Start(directory.Path, "loop", loop);
 
-        Task end = LastAsync(Duration);
+        // A lack of processor time would show after 40 s.
+        TimeSpan duration = Duration + TimeSpan.FromSeconds(30);
+        Task end = LastAsync(duration);
         int[] writes = await Task.WhenAll(Enumerable.Range(0, LoadClients).Select(i => LoadAsync(cluster, i, end)));
 
-        output.WriteLine($"{writes.Sum() / Duration.TotalSeconds:F0} writes a second, and as many reads");
+        output.WriteLine($"{writes.Sum() / duration.TotalSeconds:F0} writes a second, and as many reads");
+        Assert.StartsWith("OK", (await cluster.RunAsync("check")).Output);
         await CheckViewStayedAsync(cluster);
     }
 

@@ -58,18 +58,25 @@ public sealed class WhySlowTests(ITestOutputHelper output)
     {
         await using SickCluster cluster = await SickCluster.StartAsync(output);
         using var directory = new TempDirectory();
-        int count = BusyLoopsPerProcessor * Environment.ProcessorCount;
-        string loops =
-            $"trap 'kill $(jobs -p)' EXIT; for _ in $(seq {count}); do timeout 150 sh -c 'while :; do :; done' & done; wait";
+        List<ChildProcess> loops = [];
+        try
+        {
+            for (int i = 0; i < BusyLoopsPerProcessor * Environment.ProcessorCount; i++)
+            {
+                loops.Add(ChildProcess.Start(directory.Path, "loop", ["sh", "-c", "while :; do :; done"]));
+            }
 
-        using ChildProcess load = ChildProcess.Start(directory.Path, "load", ["bash", "-c", loops]);
-
-        await SeeAsync(
-            cluster,
-            "slow",
-            "lacks processor time: it waits for a processor \\d+ times",
-            TimeSpan.FromSeconds(140)
-        );
+            await SeeAsync(
+                cluster,
+                "slow",
+                @"lacks processor time: it waits for a processor \d+ times",
+                TimeSpan.FromMinutes(3)
+            );
+        }
+        finally
+        {
+            loops.ForEach(static loop => loop.Dispose());
+        }
     }
 
     private async Task<string> SeeAsync(SickCluster cluster, string command, string pattern, TimeSpan? deadline = null)
