@@ -111,6 +111,9 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
 
         Assert.Equal(200, (await gateway.GetAsync("/v1/history/flags/a")).Status);
         Assert.Equal(204, (await gateway.DeleteAsync("/v1/history/flags/a")).Status);
+        Assert.Equal(200, (await gateway.GetAsync("/v1/deployments?prefix=flags/")).Status);
+        Assert.Equal(200, (await gateway.GetAsync("/v1/slow")).Status);
+        Assert.StartsWith("-NOTBUSY", await redis.AskAsync("SCRIPT KILL"));
 
         Assert.Equal(204, (await gateway.DeleteAsync("/v1/kv/jobs")).Status);
         Assert.Equal([":0", "+OK"], await redis.SendAsync("EXISTS jobs", "FLUSHALL"));

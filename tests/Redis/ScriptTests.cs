@@ -70,7 +70,8 @@ public sealed class ScriptTests
         await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         List<string> others = [];
-        foreach (CommandSpec command in SessionCommands.Table.All.Except(DataCommands.Table.All))
+        IEnumerable<string> ofEngine = DataCommands.Table.All.Select(static spec => spec.Name);
+        foreach (CommandSpec command in SessionCommands.Table.All.ExceptBy(ofEngine, static spec => spec.Name))
         {
             string arguments = string.Concat(Enumerable.Repeat(" 0", Math.Abs(command.Arity) - 1));
             string reply = await AskInTimeAsync(

@@ -54,7 +54,14 @@ internal sealed class CommandTable
     {
         CommandSpec command = specs.FirstOrDefault(spec => spec.Name == specs.Key)
             ?? new CommandSpec(specs.Key, Arity: -2);
-        CommandSpec[] subcommands = [.. specs.Where(spec => spec.Name != specs.Key)];
-        return subcommands is [] ? command : command with { Subcommands = new CommandTable(subcommands, level: 1) };
+        CommandSpec[] added = [.. specs.Where(spec => spec.Name != specs.Key)];
+
+        // A command of another table brings its subcommands along.
+        return added is []
+            ? command
+            : command with
+            {
+                Subcommands = new CommandTable([.. command.Subcommands?.All ?? [], .. added], level: 1),
+            };
     }
 }

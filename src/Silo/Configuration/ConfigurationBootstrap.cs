@@ -11,15 +11,15 @@ namespace Diststore.Silo.Configuration;
 /// <param name="RequiresTokens">True if the node requires access tokens.</param>
 /// <param name="Local">The tokens and the cluster-wide settings in the node's own settings.</param>
 /// <param name="Saved">The configuration on the node's disk, or null.</param>
-/// <param name="Origin">The origin of <paramref name="Saved"/>; null from an earlier release.</param>
-/// <param name="File">The path of <paramref name="Saved"/>; null from an earlier release.</param>
+/// <param name="Origin">The origin of <paramref name="Saved"/>, or null without it.</param>
+/// <param name="File">The path of <paramref name="Saved"/>.</param>
 public sealed record FoundingOffer(
     [property: JsonPropertyName("node")] string Node,
     [property: JsonPropertyName("requiresTokens")] bool RequiresTokens,
     [property: JsonPropertyName("local")] ConfigurationChange Local,
     [property: JsonPropertyName("saved")] ClusterConfiguration? Saved,
     [property: JsonPropertyName("origin")] CopyOrigin? Origin = null,
-    [property: JsonPropertyName("file")] string? File = null
+    [property: JsonPropertyName("file")] string File = DataDirectory.ConfigurationName
 );
 
 /// <summary>Chooses a configuration if the voters have none: in a new cluster, and after they were lost.</summary>
@@ -147,7 +147,7 @@ internal static class ConfigurationBootstrap
 
         static string Describe(FoundingOffer offer)
         {
-            string file = $"{offer.File ?? DataDirectory.ConfigurationName} at {offer.Node}";
+            string file = $"{offer.File} at {offer.Node}";
             return OriginOf(offer).IsStandalone ? $"{file} (saved without Cluster:Join)" : file;
         }
     }

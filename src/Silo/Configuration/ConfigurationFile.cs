@@ -90,7 +90,7 @@ internal sealed partial record ConfigurationFile(string Folder)
         }
     }
 
-    // The file has these beside the members of the configuration, so that an earlier release can read it too.
+    // The file has these beside the members of the configuration. Its first format lacks the origin.
     private sealed record FurtherMembers([property: JsonPropertyName(OriginMember)] CopyOrigin? Origin = null);
 
     [JsonSourceGenerationOptions(RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]

@@ -14,7 +14,7 @@ public sealed record CopyOrigin(
     [property: JsonPropertyName("standalone")] bool IsStandalone = false
 )
 {
-    /// <summary>The origin of a copy that an earlier release has saved.</summary>
+    /// <summary>The origin of a copy whose file names none.</summary>
     public static CopyOrigin Unknown { get; } = new([]);
 }
 

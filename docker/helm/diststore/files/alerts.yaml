@@ -38,6 +38,16 @@ groups:
           summary: "One of a hundred Redis commands takes more than 250 ms"
           description: "Runbook: docs/runbooks/alerts.md#diststoreredisslow"
 
+      - alert: DiststoreLacksProcessorTime
+        # A cache node slows down only its own clients.
+        expr: diststore_processor_lacking == 1 unless on (cluster, instance) diststore_role{role="cache"} == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} waits for a processor much longer than it runs"
+          description: "Runbook: docs/runbooks/alerts.md#diststorelacksprocessortime"
+
       - alert: DiststoreQueueLong
         # Choose a limit that suits your queues.
         expr: |
