@@ -25,8 +25,9 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     // Needs a master that is away, and no node that can be the witness; alerts.test.yaml has a case.
     private const string WritesOnOneDisk = "DiststoreWritesOnOneDisk";
 
-    // Needs a slow machine; alerts.test.yaml has a case.
+    // These need a slow machine; alerts.test.yaml has cases.
     private const string MasterLimps = "DiststoreMasterLimps";
+    private const string LacksProcessorTime = "DiststoreLacksProcessorTime";
 
     // Needs a disk that changes data; alerts.test.yaml has a case.
     private const string StoreDiffers = "DiststoreStoreDiffers";
@@ -169,7 +170,14 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         lan.Heal();
         await ExpectAsync("the secondary is back");
 
-        _fired.UnionWith([VoterMissing, WritesOnOneDisk, MasterLimps, StoreDiffers, .. RedisAlerts]);
+        _fired.UnionWith([
+            VoterMissing,
+            WritesOnOneDisk,
+            MasterLimps,
+            LacksProcessorTime,
+            StoreDiffers,
+            .. RedisAlerts,
+        ]);
         Assert.Equal(
             AlertName()
                 .Matches(await File.ReadAllTextAsync(RulesFile))
