@@ -34,9 +34,11 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     /// <summary>Combines the server's findings with those that depend on the expected size.</summary>
     public static Health Of(ClusterState state, ExpectedCluster expected)
     {
+        IReadOnlyList<Finding> reported = state.Findings
+            ?? [new("the server is too old for this check", Critical: true)];
         Finding[] found =
         [
-            .. state.Findings.Where(finding =>
+            .. reported.Where(finding =>
                 finding.ExpectedMasters is null || finding.ExpectedMasters == expected.Masters
             ),
         ];

@@ -46,9 +46,9 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
         init;
     }
 
-    /// <summary>The problems that <c>diststore check</c> shows.</summary>
+    /// <summary>The problems that <c>diststore check</c> shows. Null if the server is too old to send them.</summary>
     [JsonInclude]
-    internal IReadOnlyList<Finding> Findings { get; set; } = [];
+    internal IReadOnlyList<Finding>? Findings { get; set; }
 }
 
 /// <summary>A problem of the cluster.</summary>
