@@ -128,7 +128,7 @@ services:
 
   prometheus:
     <<: *monitoring
-    image: prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.16.0
     command: [--config.file=/etc/prometheus/prometheus.yaml, --storage.tsdb.path=/prometheus, --storage.tsdb.retention.size=2GB]
     ports: ["127.0.0.1:${DISTSTORE_PROMETHEUS_PORT:-9090}:9090"]
     volumes:

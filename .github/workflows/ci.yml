@@ -22,7 +22,7 @@ jobs:
       image: node:26-bookworm
       options: --privileged --init --volume /tmp
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
@@ -41,10 +41,10 @@ jobs:
     continue-on-error: ${{ !matrix.hasPassed }}
     timeout-minutes: 40
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/setup-dotnet@v6
         with:
           global-json-file: global.json
       - run: .ci/newcomer run

@@ -22,7 +22,7 @@ jobs:
       image: node:26-bookworm
       options: --privileged --init --volume /tmp --volume /var/lib/docker
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0 # the part "package" builds an earlier commit

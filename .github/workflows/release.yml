@@ -23,14 +23,14 @@ jobs:
       image: node:26-bookworm
       options: --privileged --init --volume /tmp
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
       - run: packaging/release.sh
       # If the tag is not the version of Directory.Build.props, this folder does not exist, and the step fails.
       - run: packaging/test.sh --small "artifacts/$GITHUB_REF_NAME"/diststore_*_amd64.deb
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: artifacts/${{ github.ref_name }}
@@ -43,7 +43,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes ./*

@@ -3,10 +3,10 @@ description: Installs the .NET SDK and micromamba. The scripts install everythin
 runs:
   using: composite
   steps:
-    - uses: actions/setup-dotnet@v5
+    - uses: actions/setup-dotnet@v6
       with:
         global-json-file: global.json
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     # In a container, root runs the scripts, and the runner's user owns the clone. To clone it again, Git checks .git.
