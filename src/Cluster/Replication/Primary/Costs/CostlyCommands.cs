@@ -39,7 +39,10 @@ internal sealed class CostlyCommands(NodeContext context)
     private HoldUp? _lastHoldUp;
     private HoldUp? _lastEvent;
 
-    /// <summary>Names a command that holds up all writes, or has just done so. It has no key, which can be a secret.</summary>
+    /// <summary>
+    /// Names a command that holds up all writes, or has just done so. Each token sees this, so it has neither the key nor
+    /// the sender.
+    /// </summary>
     public string? Warning
     {
         get
@@ -50,7 +53,7 @@ internal sealed class CostlyCommands(NodeContext context)
             )
             {
                 string advice = run.Command.Cost == CostClass.Script ? ", and end it with SCRIPT KILL" : "";
-                return $"{Describe(run.Command)} holds up all writes; see 'diststore slow'{advice}";
+                return $"{Cut(run.Command.Name)} holds up all writes; see 'diststore slow'{advice}";
             }
 
             return _lastHoldUp is { } last && context.TimeSince(last.EndedAt) < WarningTime
@@ -223,15 +226,15 @@ internal sealed class CostlyCommands(NodeContext context)
 
     private void OnHoldUp(Command command, TimeSpan time)
     {
-        string text = string.Create(
+        string effect = string.Create(
             CultureInfo.InvariantCulture,
-            $"{Describe(command)} has held up all writes for {time.TotalSeconds:F1} s"
+            $"has held up all writes for {time.TotalSeconds:F1} s"
         );
-        _lastHoldUp = new HoldUp(text, time, context.Timestamp);
+        _lastHoldUp = new HoldUp($"{Cut(command.Name)} {effect}", time, context.Timestamp);
         if (_lastEvent is not { } last || context.TimeSince(last.EndedAt) >= EventInterval || time > 2 * last.Time)
         {
             _lastEvent = _lastHoldUp;
-            context.Events.WritesHeldUp(text);
+            context.Events.WritesHeldUp($"{Describe(command)} {effect}");
         }
     }
 
