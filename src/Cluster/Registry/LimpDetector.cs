@@ -6,7 +6,7 @@ namespace Diststore.Cluster.Registry;
 /// <summary>
 /// Finds a master that limps, by comparing the delays of the two masters in sync. A node's <em>delay</em> is the round
 /// trip of a plain ping, plus the time of the node's last fsync. The result is only reported to operators, because a
-/// replacement leaves writes on one disk during the copy. Registry scheduler only.
+/// replacement must copy all data under load. Registry scheduler only.
 /// </summary>
 internal sealed class LimpDetector(MasterRegistryLog log, Func<RegistrySettings> settings)
 {
