@@ -18,7 +18,7 @@ public sealed class DiststoreFixture : IAsyncLifetime
 
     public DiststoreClient Client { get; private set; } = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         string program = AppContext.GetData("Diststored") as string ?? "diststored";
         string[] arguments = ["--name", "test", "--http-port", "0"];
@@ -37,7 +37,7 @@ public sealed class DiststoreFixture : IAsyncLifetime
         Client = new DiststoreClient(Url);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         Client?.Dispose();
         if (_node is not null)

@@ -3,9 +3,9 @@ namespace Shop.Tests;
 public sealed class PricesTests(DiststoreFixture node) : IClassFixture<DiststoreFixture>, IAsyncLifetime
 {
     // Empties the node before each test.
-    public Task InitializeAsync() => node.Client.DeleteAllAsync();
+    public async ValueTask InitializeAsync() => await node.Client.DeleteAllAsync();
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Theory]
     [InlineData(4, "4")]

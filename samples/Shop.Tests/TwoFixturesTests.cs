@@ -7,9 +7,11 @@ public sealed class TwoFixturesTests : IAsyncLifetime
     private readonly DiststoreFixture _first = new();
     private readonly DiststoreFixture _second = new();
 
-    public Task InitializeAsync() => Task.WhenAll(_first.InitializeAsync(), _second.InitializeAsync());
+    public async ValueTask InitializeAsync() =>
+        await Task.WhenAll(_first.InitializeAsync().AsTask(), _second.InitializeAsync().AsTask());
 
-    public Task DisposeAsync() => Task.WhenAll(_first.DisposeAsync(), _second.DisposeAsync());
+    public async ValueTask DisposeAsync() =>
+        await Task.WhenAll(_first.DisposeAsync().AsTask(), _second.DisposeAsync().AsTask());
 
     [Fact]
     public async Task Each_fixture_has_its_own_data()

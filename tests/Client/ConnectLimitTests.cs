@@ -58,19 +58,20 @@ public sealed class ConnectLimitTests : IDisposable
     [Fact]
     public async Task At_a_frozen_server_the_waiting_connects_fail_with_the_first_timeout()
     {
-        Task<Exception[]> calls = CallAsync($"https://{_server.LocalEndpoint}");
+        Task<Exception?[]> calls = CallAsync($"https://{_server.LocalEndpoint}");
         await AcceptAsync(ConnectLimit.MaxPerAddress);
 
         // The handler begins its connects on the thread pool, so the last ones can miss the first timeout.
-        Exception[] errors = await _time.FireUntilAsync(ConnectTimeout, calls);
+        Exception?[] errors = await _time.FireUntilAsync(ConnectTimeout, calls);
         while (_server.Pending())
         {
             await AcceptAsync(1);
         }
 
         Assert.True(_accepted.Count < Calls, "each connect has waited for a timeout of its own");
-        foreach (Exception error in errors)
+        foreach (Exception? error in errors)
         {
+            Assert.NotNull(error);
             Assert.Equal(FailureKind.NotSent, Failure.Of(error, mayHaveArrived: true, isTimeout: false).Kind);
         }
     }
@@ -108,9 +109,11 @@ public sealed class ConnectLimitTests : IDisposable
         Assert.Contains("ConnectTimeout", await reason.Task.WaitAsync(Eventually.Timeout), StringComparison.Ordinal);
     }
 
-    private Task<Exception[]> CallAsync(string address) =>
+    private Task<Exception?[]> CallAsync(string address) =>
         Task.WhenAll(
-            Enumerable.Range(0, Calls).Select(_ => Record.ExceptionAsync(() => _http.GetAsync(new Uri(address))))
+            Enumerable
+                .Range(0, Calls)
+                .Select(_ => Record.ExceptionAsync(() => _http.GetAsync(new Uri(address))).AsTask())
         );
 
     private async Task AcceptAsync(int count)

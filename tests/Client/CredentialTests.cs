@@ -143,13 +143,13 @@ public sealed class CredentialTests : IDisposable
         Assert.Equal(sent, script.Sent.Last().Header("Authorization"));
     }
 
-    [SkippableTheory, Trait("Category", "long")]
+    [Theory, Trait("Category", "long")]
     [InlineData("content")]
     [InlineData("link")]
     [InlineData("option")]
     public async Task The_client_trusts_the_CAs_that_its_file_has_now(string change)
     {
-        Skip.If(change == "link" && OperatingSystem.IsWindows(), "links need a privilege");
+        Assert.SkipWhen(change == "link" && OperatingSystem.IsWindows(), "links need a privilege");
         await using WebApplication formerServer = await StartServerAsync(_former);
         await using WebApplication nextServer = await StartServerAsync(_next);
         string file = Write("ca.pem", _former.Own.Certificate);

@@ -11,7 +11,7 @@ public sealed class FolderFsyncTests : IDisposable
 
     public void Dispose() => _folder.Dispose();
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(true)]
     [InlineData(false)]
     public async Task A_backup_or_another_complete_file(bool overwrite)
@@ -24,7 +24,7 @@ public sealed class FolderFsyncTests : IDisposable
         Assert.Equal("fsync .", calls[^1]);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(1)] // of the file
     [InlineData(2)] // of the folder
     public async Task A_file_is_not_complete_if_an_fsync_fails(int number)
@@ -34,7 +34,7 @@ public sealed class FolderFsyncTests : IDisposable
         await FileCalls.FailFsyncAsync(number, () => Assert.Throws<IOException>(() => file.Complete(overwrite: true)));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_new_folder_of_settings()
     {
         var settings = new SettingsFolder(_folder["etc"]);
@@ -44,7 +44,7 @@ public sealed class FolderFsyncTests : IDisposable
         FileCalls.AssertContains(calls, "mkdir etc", "mkdir etc/secrets", "fsync etc", "fsync .");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_last_known_values()
     {
         var values = new Dictionary<string, string?>();

@@ -13,7 +13,7 @@ public sealed class HealthCheckTests : IAsyncLifetime
     private DiststoreTestNode _node = null!;
     private ServiceProvider _services = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = await DiststoreTestNode.StartAsync();
         var services = new ServiceCollection();
@@ -28,7 +28,7 @@ public sealed class HealthCheckTests : IAsyncLifetime
         _services = services.BuildServiceProvider();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _services.DisposeAsync();
         await _node.DisposeAsync();

@@ -10,7 +10,7 @@ public sealed class IdempotencyTests : IAsyncLifetime
     private TestServer _server = null!;
     private DiststoreClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync();
         _client = new DiststoreClient(
@@ -20,7 +20,7 @@ public sealed class IdempotencyTests : IAsyncLifetime
         );
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _client.Dispose();
         await _server.DisposeAsync();

@@ -19,13 +19,13 @@ public sealed partial class ReadmeTests : IAsyncLifetime
     private TestServer _server = null!;
     private DiststoreClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync();
         _client = new DiststoreClient($"http://127.0.0.1:{_server.Port}");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _client.Dispose();
         await _server.DisposeAsync();

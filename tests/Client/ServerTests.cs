@@ -44,13 +44,13 @@ public sealed partial class ServerTests : IAsyncLifetime
     private TestServer _server = null!;
     private DiststoreClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync(static options => options.UseAdminTokens("secret"));
         _client = Client();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _client.Dispose();
         await _server.DisposeAsync();

@@ -4,22 +4,21 @@ using Diststore.Tests.Common;
 namespace Diststore.Client.Tests;
 
 /// <summary>Neither a listing nor a followed state shows a part of a transaction.</summary>
-public sealed class WholeTransactionTests : IAsyncLifetime, IDisposable
+public sealed class WholeTransactionTests : IAsyncLifetime
 {
     private readonly CancellationTokenSource _stop = new();
     private DiststoreTestNode _node = null!;
     private DiststoreClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = await DiststoreTestNode.StartAsync();
         _client = _node.CreateClient();
     }
 
-    public async Task DisposeAsync() => await _node.DisposeAsync();
-
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        await _node.DisposeAsync();
         _client.Dispose();
         _stop.Dispose();
     }

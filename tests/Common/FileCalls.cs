@@ -35,8 +35,8 @@ internal static partial class FileCalls
     // The action gets a thread of its own, so that strace ends with it.
     private static async Task<string[]> TraceAsync(string[] options, Action action)
     {
-        Skip.IfNot(OperatingSystem.IsLinux() && Environment.IsPrivilegedProcess, "tracing needs root on Linux");
-        Skip.If(Programs.Find("strace") is null, "strace is not installed (Debian: apt-get install strace)");
+        Assert.SkipUnless(OperatingSystem.IsLinux() && Environment.IsPrivilegedProcess, "tracing needs root on Linux");
+        Assert.SkipWhen(Programs.Find("strace") is null, "strace is not installed (Debian: apt-get install strace)");
         using var output = new TempDirectory(inMemory: true);
         Process? tracer = null;
         try

@@ -1,11 +1,10 @@
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
+using Xunit.Runner.InProc.SystemConsole;
 
 namespace Diststore.EndToEnd.Tests;
 
-/// <summary>
-/// Programs that tests start as processes of their own. All other tests need only <c>dotnet test</c>.
-/// </summary>
+/// <summary>Runs a program that tests start as a process of its own, or else the tests.</summary>
 internal static class Program
 {
     public static async Task<int> Main(string[] args)
@@ -19,8 +18,7 @@ internal static class Program
                 await SentinelWriter.RunProgramAsync(token, port, hosts);
                 return 0;
             default:
-                await Console.Error.WriteLineAsync("Run the tests with dotnet test.");
-                return 2;
+                return await ConsoleRunner.Run(args);
         }
     }
 }

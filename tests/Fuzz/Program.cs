@@ -1,14 +1,17 @@
 using SharpFuzz;
+using Xunit.Runner.InProc.SystemConsole;
 
 namespace Diststore.Fuzz;
 
-/// <summary>Runs a target for <c>run.sh</c>: with inputs from afl-fuzz, or with the named files.</summary>
+/// <summary>
+/// Runs a target for <c>run.sh</c>: with inputs from afl-fuzz, or with the named files. Other arguments run the tests.
+/// </summary>
 internal static class Program
 {
     // Of the whole process, so it includes the compiler. Less than a second is normal.
     private static readonly TimeSpan MaxProcessorTime = TimeSpan.FromSeconds(5);
 
-    public static int Main(string[] args)
+    public static async Task<int> Main(string[] args)
     {
         if (args is ["--list"])
         {
@@ -24,10 +27,7 @@ internal static class Program
 
         if (FuzzTarget.All.FirstOrDefault(target => target.Name == args.FirstOrDefault()) is not { } target)
         {
-            Console.Error.WriteLine(
-                "usage: --list, --instrument FOLDER, or a target and optionally files. Without files, the input is standard input."
-            );
-            return 2;
+            return await ConsoleRunner.Run(args);
         }
 
         foreach (string file in args.Skip(1))

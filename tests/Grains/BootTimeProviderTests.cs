@@ -10,7 +10,7 @@ public sealed class BootTimeProviderTests
     // The kernel rounds the uptime down to this.
     private static readonly TimeSpan Resolution = TimeSpan.FromMilliseconds(10);
 
-    [SkippableFact]
+    [Fact]
     public void A_timestamp_is_the_uptime_of_the_kernel()
     {
         Needs.Linux("/proc");

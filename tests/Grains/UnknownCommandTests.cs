@@ -17,14 +17,14 @@ public sealed class UnknownCommandTests : IAsyncLifetime
     private Func<ClientCommand, ClientCommand> _forge = static command => command;
 
     // The gateway sends each command that names the key "new" under a name that no node knows.
-    public async Task InitializeAsync() =>
+    public async ValueTask InitializeAsync() =>
         _server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnWrite = async request => await node.WriteAsync(Forge(_requests.Check(Change(request, Rename)))),
             OnQuery = async request => await node.QueryAsync(_requests.CheckQuery(Change(request, Rename))),
         });
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Theory]
     [InlineData("SET new 1")]

@@ -9,7 +9,6 @@ using Diststore.Grains;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Microsoft.Extensions.DependencyInjection;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 

@@ -7,7 +7,6 @@ using Diststore.Grains.Events;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.TestingHost;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 

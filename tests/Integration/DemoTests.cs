@@ -10,12 +10,12 @@ public sealed partial class DemoTests
 {
     private const string Token = "secret";
 
-    [SkippableTheory, Trait("Category", "long")]
+    [Theory, Trait("Category", "long")]
     [InlineData]
     [InlineData("--Diststore:Security:Tokens=" + Token)]
     public async Task Three_nodes_in_one_process_print_lines_that_work_and_stop_on_ctrl_c(params string[] arguments)
     {
-        Skip.IfNot(Programs.Find("curl") is not null, "curl is not installed");
+        Assert.SkipUnless(Programs.Find("curl") is not null, "curl is not installed");
         using var directory = new TempDirectory();
         int port = Demo.FreePorts();
         using ChildProcess demo = Demo.Start(directory, port, nodes: 3, arguments);
@@ -86,11 +86,11 @@ public sealed partial class DemoTests
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_tour_of_the_readme_prints_what_it_shows()
     {
         Needs.Linux("the program timeout");
-        Skip.If(Programs.Find("curl") is null, "curl is not installed");
+        Assert.SkipWhen(Programs.Find("curl") is null, "curl is not installed");
         using var directory = new TempDirectory();
         int port = Demo.FreePorts();
         using ChildProcess demo = Demo.Start(directory, port, nodes: 3);
@@ -113,10 +113,13 @@ public sealed partial class DemoTests
         );
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task The_value_of_the_tour_survives_ctrl_c_and_a_second_start()
     {
-        Skip.If(Programs.Find("curl") is null || Programs.Find("redis-cli") is null, "needs curl and redis-cli");
+        Assert.SkipWhen(
+            Programs.Find("curl") is null || Programs.Find("redis-cli") is null,
+            "needs curl and redis-cli"
+        );
         using var directory = new TempDirectory();
         int port = Demo.FreePorts();
         int redisPort = Ports.Free(3, [IPAddress.Loopback])[0];
@@ -139,10 +142,10 @@ public sealed partial class DemoTests
         }
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task The_tour_also_works_with_other_ports_if_its_first_node_becomes_the_cache_node()
     {
-        Skip.If(Programs.Find("curl") is null, "curl is not installed");
+        Assert.SkipWhen(Programs.Find("curl") is null, "curl is not installed");
         using var directory = new TempDirectory();
         int port = Demo.FreePorts();
         using ChildProcess demo = Demo.Start(directory, port, nodes: 3);

@@ -1,6 +1,5 @@
 using Diststore.Cluster.Context;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 

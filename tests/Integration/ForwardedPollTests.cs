@@ -1,7 +1,6 @@
 using Diststore.Contracts;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 

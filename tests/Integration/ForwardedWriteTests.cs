@@ -15,7 +15,6 @@ using Diststore.Redis.Commands;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Diststore.Tests.Common;
 
 namespace Diststore.Integration.Tests;
 
@@ -20,7 +21,7 @@ internal static class MulticastProbe
     public static void SkipWithoutMulticast()
     {
         bool maySkip = Environment.GetEnvironmentVariable("CI") != "true";
-        Skip.If(maySkip && Problem is not null, Problem);
+        Needs.NothingMissing(maySkip ? Problem : null);
         Assert.True(Problem is null, Problem);
     }
 

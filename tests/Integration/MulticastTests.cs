@@ -4,7 +4,6 @@ using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
@@ -22,7 +21,7 @@ public sealed class MulticastTests(ITestOutputHelper output)
         MaxStaleness = TimeSpan.FromMinutes(1),
     };
 
-    [SkippableFact]
+    [Fact]
     public async Task A_miss_is_multicast_and_fetched_from_the_cache_node_that_answers()
     {
         MulticastProbe.SkipWithoutMulticast();
@@ -56,7 +55,7 @@ public sealed class MulticastTests(ITestOutputHelper output)
         Assert.Single(nodes.TapOf(asker.Name).QueriesFor("key"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_local_post_is_searched_by_multicast_and_fetched_from_its_node()
     {
         MulticastProbe.SkipWithoutMulticast();

@@ -14,7 +14,6 @@ using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Runtime.Placement;
 using Orleans.TestingHost;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 

@@ -9,7 +9,6 @@ using Diststore.Core.Model.Views;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.AspNetCore.Builder;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 

@@ -11,7 +11,6 @@ using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 

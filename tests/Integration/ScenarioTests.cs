@@ -3,7 +3,6 @@ using Diststore.Cluster.Nodes;
 using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Core.Model.Views;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
@@ -13,13 +12,13 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
     private TestNodes _nodes = null!;
     private TestGateway _gateway = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _nodes = await TestNodes.StartAsync(output, 3);
         _gateway = await TestGateway.StartAsync(_nodes);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _gateway.DisposeAsync();
         await _nodes.DisposeAsync();

@@ -8,7 +8,6 @@ using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 

@@ -62,7 +62,7 @@ internal sealed class TestGateway : IAsyncDisposable
         }
 
         var gateway = new TestGateway(new ConfigurationBuilder().AddInMemoryCollection(settings).Build());
-        gateway._app.Services.GetRequiredService<ILoggerFactory>().AddXUnit(nodes.Output);
+        gateway._app.Services.GetRequiredService<ILoggerFactory>().AddProvider(new OutputLog(nodes.Output));
         await gateway._app.StartAsync();
         await Eventually.TrueAsync(() =>
             gateway.Links.Count(link => link.State == LinkState.Healthy) == nodes.Silos.Count

@@ -24,7 +24,6 @@ using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.TestingHost;
-using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
@@ -195,7 +194,9 @@ internal sealed class TestNodes : IAsyncDisposable
     private void AddNode(ISiloBuilder silo, string name)
     {
         silo.Configure<SiloOptions>(options => options.SiloName = name);
-        silo.ConfigureLogging(logging => logging.AddXUnit(Output).AddFilter("Orleans", LogLevel.Warning));
+        silo.ConfigureLogging(logging =>
+            logging.AddProvider(new OutputLog(Output)).AddFilter("Orleans", LogLevel.Warning)
+        );
         _clustering.Configure(silo);
         silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
         silo.Services.AddSingleton<IRequestStats>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Cluster.Replication.Primary.Writes;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -486,24 +485,7 @@ public sealed class BatchTests : IDisposable
     }
 
     // The evaluator uses only the engine, the clock and the log.
-    private NodeContext NewContext() =>
-        new()
-        {
-            Settings = new NodeSettings { Name = "test" },
-            Services = new HostServices { Commands = _evaluator },
-            Time = _time,
-            Clock = new ClusterClock(_time),
-            Log = _log,
-            Store = null!,
-            Disk = null!,
-            Transport = null!,
-            Scheduler = null!,
-            Random = null!,
-            Events = null!,
-            Instruments = null!,
-            Self = null!,
-            Fail = null!,
-        };
+    private NodeContext NewContext() => BareContext.Create(_time, _log, new HostServices { Commands = _evaluator });
 
     private WaitingWrite[] Evaluate(params CommandRequest[] requests)
     {

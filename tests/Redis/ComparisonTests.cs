@@ -20,14 +20,14 @@ public sealed class ComparisonTests
 
     private static readonly string[] CrossingKeys = ["l0", "h0", "s0", "z0"];
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(2, 64, 85_000)]
     [InlineData(3, 64, 85_000)]
     [InlineData(2, 4096, 15_000)]
     [InlineData(3, 4096, 15_000)]
     public async Task Random_commands_get_the_replies_of_Redis(int protocol, int pageBytes, int count)
     {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+        Needs.NothingMissing(RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: pageBytes);
         using Wire ours = await server.ConnectAsync(usesLocalCache: protocol == 3);
@@ -65,13 +65,13 @@ public sealed class ComparisonTests
         );
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(2, 64)]
     [InlineData(3, 4096)]
     public async Task Random_commands_for_streams_get_the_replies_of_Redis(int protocol, int pageBytes)
     {
         const int Count = 4000;
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+        Needs.NothingMissing(RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: pageBytes);
         using Wire ours = await server.ConnectAsync(usesLocalCache: protocol == 3);
@@ -110,13 +110,13 @@ public sealed class ComparisonTests
         Assert.InRange(events.Count, Count / 10, int.MaxValue);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("BLPOP a 0", "RPUSH a x")]
     [InlineData("BLMOVE a b RIGHT LEFT 0", "LPUSH a x")]
     [InlineData("BZMPOP 0 1 a MAX COUNT 2", "ZADD a 1 x 2 y 3 z")]
     public async Task A_pop_that_has_waited_emits_the_events_of_Redis(string pop, string push)
     {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+        Needs.NothingMissing(RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire ours = await server.ConnectAsync();
@@ -174,13 +174,13 @@ public sealed class ComparisonTests
         Assert.Equal(["memory", "object"], all.Except(drawn, StringComparer.OrdinalIgnoreCase).Order());
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(0)]
     [InlineData(700)] // sparse
     [InlineData(60_000)] // dense
     public async Task A_HyperLogLog_can_move_from_Redis_and_back(int elements)
     {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+        Needs.NothingMissing(RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire ours = await server.ConnectAsync();
@@ -206,10 +206,10 @@ public sealed class ComparisonTests
     }
 
     // These commands work on whole words, and on single bytes or bits around them.
-    [SkippableFact]
+    [Fact]
     public async Task Bit_operations_on_strings_of_many_words_get_the_replies_of_Redis()
     {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+        Needs.NothingMissing(RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire ours = await server.ConnectAsync();

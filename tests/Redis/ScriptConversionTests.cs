@@ -83,7 +83,7 @@ public sealed class ScriptConversionTests
     public void An_expression_returns(string expression, string expected) =>
         Assert.Equal($"={expected}", _scripts.Run(Show, expression));
 
-    [SkippableFact]
+    [Fact]
     public Task Random_expressions_have_the_values_of_Redis()
     {
         var random = new Random(1);
@@ -101,7 +101,7 @@ public sealed class ScriptConversionTests
         IEnumerable<string> drawn = Enumerable
             .Range(0, LongRun.Inputs(2000))
             .Select(i => kinds[i % kinds.Length](random));
-        IEnumerable<string> expressions = Known.Select(static row => (string)row[0]).Concat(drawn);
+        IEnumerable<string> expressions = Known.Select(static row => row.Data.Item1).Concat(drawn);
 
         return _scripts.AssertSameAsRedisAsync([.. expressions.Select(static one => (string[])[Show, one])]);
     }

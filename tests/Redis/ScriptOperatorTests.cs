@@ -93,7 +93,7 @@ public sealed class ScriptOperatorTests
             StringComparison.Ordinal
         );
 
-    [SkippableFact]
+    [Fact]
     public Task Random_expressions_have_the_values_of_Redis()
     {
         var random = new Random(1);

@@ -38,7 +38,7 @@ public sealed class ScriptPatternTests
 
     private readonly ScriptRunner _scripts = new();
 
-    [SkippableFact]
+    [Fact]
     public Task Random_patterns_have_the_results_of_Redis()
     {
         var random = new Random(1);

@@ -27,7 +27,7 @@ internal sealed class ScriptRunner
     /// <param name="calls">For each call, the script and its arguments.</param>
     public async Task AssertSameAsRedisAsync(string[][] calls)
     {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+        Needs.NothingMissing(RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         using Wire theirs = await Wire.ConnectAsync(redis.Port);
 

@@ -103,11 +103,11 @@ public sealed class DatagramSocketsTests : IDisposable
     }
 
     // A datagram stays in the socket's buffer while the kernel asks for the receiver's hardware address, for 3 s.
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Datagrams_for_machines_that_are_off_are_dropped_instead_of_blocking_the_sender()
     {
         Needs.Linux("a network namespace");
-        Skip.If(Programs.Find("ip") is null, "ip is not installed (Debian: apt-get install iproute2)");
+        Assert.SkipWhen(Programs.Find("ip") is null, "ip is not installed (Debian: apt-get install iproute2)");
         IPEndPoint[] machines = [.. Enumerable.Range(1, 40).Select(static n => IPEndPoint.Parse($"10.9.9.{n}:11111"))];
         var membership = new Membership([.. machines.Select(static machine => ($"{machine.Address}", machine))]);
         IMeterFactory meters = _services.GetRequiredService<IMeterFactory>();
@@ -156,7 +156,7 @@ public sealed class DatagramSocketsTests : IDisposable
         string setUp =
             $"ip link add near up type veth peer name far && ip link set far up && ip addr add {address}/24 dev near";
         using SafeHandle former = File.OpenHandle("/proc/thread-self/ns/net");
-        Skip.If(Unshare(NewNetwork) != 0, "a network namespace needs root");
+        Assert.SkipWhen(Unshare(NewNetwork) != 0, "a network namespace needs root");
         try
         {
             Assert.Equal(0, RunShell(Encoding.ASCII.GetBytes($"{setUp}\0")));

@@ -13,7 +13,7 @@ public sealed class FreePortsTests : IDisposable
 
     public void Dispose() => _ports.Dispose();
 
-    [SkippableFact]
+    [Fact]
     public void Two_nodes_share_no_port_and_no_multicast_group()
     {
         Needs.Linux("reserved ports");
@@ -23,7 +23,7 @@ public sealed class FreePortsTests : IDisposable
         Assert.All(nodes, static node => Assert.Null(node.Group));
     }
 
-    [SkippableFact]
+    [Fact]
     public void A_port_stays_reserved_while_the_host_restarts()
     {
         Needs.Linux("reserved ports");

@@ -17,13 +17,13 @@ public abstract class MembershipTableContract : IAsyncLifetime
 
     private IMembershipTable Table { get; set; } = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Table = await CreateAsync();
         await Table.InitializeMembershipTableAsync(true);
     }
 
-    public abstract Task DisposeAsync();
+    public abstract ValueTask DisposeAsync();
 
     internal abstract Task<IMembershipTable> CreateAsync();
 
@@ -154,7 +154,7 @@ public abstract class MembershipTableContract : IAsyncLifetime
 
 public sealed class StandaloneVoterMembershipTableTests : MembershipTableContract
 {
-    public override Task DisposeAsync() => Task.CompletedTask;
+    public override ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     internal override Task<IMembershipTable> CreateAsync() =>
         Task.FromResult<IMembershipTable>(
@@ -170,7 +170,7 @@ public sealed class MetadataMembershipTableTests : MembershipTableContract
 {
     private VoterGroup? _voters;
 
-    public override async Task DisposeAsync() => await _voters!.DisposeAsync();
+    public override async ValueTask DisposeAsync() => await _voters!.DisposeAsync();
 
     internal override async Task<IMembershipTable> CreateAsync()
     {

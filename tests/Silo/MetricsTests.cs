@@ -9,9 +9,7 @@ using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
-using Xunit.Abstractions;
 
 namespace Diststore.Silo.Tests;
 
@@ -26,7 +24,7 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
         $"http://127.8.{Random.Shared.Next(1, 255)}.{Random.Shared.Next(1, 255)}:8181"
     );
 
-    [SkippableFact]
+    [Fact]
     public async Task A_silo_exports_the_metrics_of_its_nodes()
     {
         Needs.LoopbackAliases();
@@ -40,7 +38,7 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
         await using Clustering clustering = await Clustering.OpenAsync(options.Nodes[0], NullLoggerFactory.Instance);
         using var console = new ConsoleLog(options.Configuration);
         using var logs = new NodeLogs(options, console);
-        logs.ProcessLog.Loggers.AddXUnit(output);
+        logs.ProcessLog.Loggers.AddProvider(new OutputLog(output));
         await using var nodes = new NodeGroup(options, logs, clustering, console);
         await nodes.StartAsync(CancellationToken.None);
         using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = Base };

@@ -9,9 +9,7 @@ using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
-using Xunit.Abstractions;
 
 namespace Diststore.Silo.Tests;
 
@@ -36,7 +34,7 @@ public sealed class NodeStartTests(ITestOutputHelper output)
         var clustering = new LeavingVoters(voters, options.Nodes[0]);
         using var console = new ConsoleLog(options.Configuration);
         using var logs = new NodeLogs(options, console);
-        logs.ProcessLog.Loggers.AddXUnit(output);
+        logs.ProcessLog.Loggers.AddProvider(new OutputLog(output));
         await using var nodes = new NodeGroup(options, logs, clustering, console);
         await nodes.StartAsync(CancellationToken.None);
         Assert.False(nodes.State.IsReady);
@@ -131,7 +129,7 @@ public sealed class NodeStartTests(ITestOutputHelper output)
         StartupOptions options = Startup.Read([.. all.Select(static setting => $"--Diststore:{setting}")]);
         using var console = new ConsoleLog(options.Configuration);
         using var logs = new NodeLogs(options, console);
-        logs.ProcessLog.Loggers.AddXUnit(output);
+        logs.ProcessLog.Loggers.AddProvider(new OutputLog(output));
         await using var nodes = new NodeGroup(options, logs, clusteringOf(options.Nodes[0]), console);
         await nodes.StartAsync(CancellationToken.None);
         await test(nodes);

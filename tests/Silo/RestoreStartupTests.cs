@@ -83,7 +83,7 @@ public sealed class RestoreStartupTests : IDisposable
         Assert.Equal(_restored, (await _views.ReadAsync()).View);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_files_of_a_restore_and_their_deletion_survive_a_power_cut()
     {
         string[] calls = await FileCalls.RecordAsync(_data.Path, () =>
@@ -106,7 +106,7 @@ public sealed class RestoreStartupTests : IDisposable
         Assert.Equal(["unlink voter/first-view.json", "fsync voter"], calls);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_folder_of_a_new_voter_survives_a_power_cut()
     {
         string[] calls = await FileCalls.RecordAsync(_data.Path, () => VoterFolder.Open(_settings.VoterPath).Dispose());

@@ -176,7 +176,7 @@ public sealed class SettingsFileTests : IDisposable
         );
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("--config", "")]
     [InlineData("--Diststore:Security:ClusterKeyFile", "Diststore:Security:ClusterKeyFile")]
     [InlineData("--Diststore:Security:TokensFile", "Diststore:Security:TokensFile")]
@@ -200,7 +200,7 @@ public sealed class SettingsFileTests : IDisposable
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public void A_file_without_read_permission_is_refused()
     {
         Needs.Unix("file modes");
@@ -220,7 +220,7 @@ public sealed class SettingsFileTests : IDisposable
         );
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("600", false)]
     [InlineData("640", false)]
     [InlineData("604", true)]

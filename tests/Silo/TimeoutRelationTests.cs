@@ -17,7 +17,7 @@ using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Silo.Tests;
 
-/// <summary>Checks the table "Timeouts that depend on each other" of docs/design/failover.md.</summary>
+/// <summary>Checks the timeouts that depend on each other, to which docs/design/failover.md refers.</summary>
 [Collection("environment")] // shared by the process
 public sealed class TimeoutRelationTests
 {

@@ -149,9 +149,9 @@ public sealed class VotersViewStorageTests : ViewStorageContract, IAsyncLifetime
 {
     private VoterGroup? _voters;
 
-    public async Task InitializeAsync() => _voters = await VoterGroup.StartAsync();
+    public async ValueTask InitializeAsync() => _voters = await VoterGroup.StartAsync();
 
-    public async Task DisposeAsync() => await _voters!.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _voters!.DisposeAsync();
 
     internal override async Task<IViewStorage> CreateAsync()
     {

@@ -46,7 +46,7 @@ public sealed class VoterAddressTests
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_voter_at_an_address_that_is_not_listed_gives_up_its_former_one()
     {
         Needs.LoopbackAliases();
@@ -59,7 +59,7 @@ public sealed class VoterAddressTests
         );
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_voter_does_not_count_while_its_name_leads_the_others_elsewhere()
     {
         Needs.LoopbackAliases();

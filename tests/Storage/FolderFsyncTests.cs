@@ -17,7 +17,7 @@ public sealed class FolderFsyncTests : IDisposable
 
     public void Dispose() => _folder.Dispose();
 
-    [SkippableFact]
+    [Fact]
     public async Task A_new_store()
     {
         RocksStoreOptions options = TestFolder.OptionsOf(Path.Combine(Data, "a"));
@@ -30,7 +30,7 @@ public sealed class FolderFsyncTests : IDisposable
         FileCalls.AssertContains(calls, "fsync data/a/diststore.mark", "fsync data/a");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_deleted_store()
     {
         await _folder.Open().DisposeAsync();
@@ -40,7 +40,7 @@ public sealed class FolderFsyncTests : IDisposable
         FileCalls.AssertContains(calls, "unlink diststore.mark", "fsync .");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_record_of_damage()
     {
         using DataDirectory directory = DataDirectory.Acquire(Data);
@@ -50,7 +50,7 @@ public sealed class FolderFsyncTests : IDisposable
         Assert.Equal(["create diststore.damaged", "fsync diststore.damaged", "fsync ."], calls);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_store_that_is_replaced_by_a_repaired_one()
     {
         await _folder.Open().DisposeAsync();
@@ -82,7 +82,7 @@ public sealed class FolderFsyncTests : IDisposable
     }
 
     /// <summary>With the file <c>ready</c> and without <c>CURRENT</c>, the rest would overwrite the store.</summary>
-    [SkippableFact]
+    [Fact]
     public async Task A_repaired_store_that_is_discarded_first_ceases_to_be_ready()
     {
         await RocksStore.Open(TestFolder.OptionsOf(Folders.RepairedPath)).DisposeAsync();
@@ -93,7 +93,7 @@ public sealed class FolderFsyncTests : IDisposable
         Assert.Equal(["unlink ready", "fsync ."], calls[..2]);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_repair_of_the_files()
     {
         await _folder.Open().DisposeAsync();

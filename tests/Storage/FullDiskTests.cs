@@ -12,11 +12,11 @@ public sealed class FullDiskTests
 {
     private const long MaxSize = 100 << 20;
 
-    [SkippableFact]
+    [Fact]
     public async Task On_a_full_disk_writes_fail_reads_work_and_no_acknowledged_write_is_lost()
     {
         string? disk = Environment.GetEnvironmentVariable("DISTSTORE_SMALL_DISK");
-        Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_SMALL_DISK names no small file system");
+        Assert.SkipWhen(string.IsNullOrEmpty(disk), "DISTSTORE_SMALL_DISK names no small file system");
         string ballast = Path.Combine(disk, "ballast");
         long size = new DriveInfo(disk).TotalSize;
         Assert.InRange(size, 1, MaxSize);

@@ -45,7 +45,7 @@ public sealed class LogHoleTests : IDisposable
         Refused();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task After_a_power_cut_the_redo_log_replaces_a_torn_fold()
     {
         TestFolder? copy = null;

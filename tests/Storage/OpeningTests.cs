@@ -199,7 +199,7 @@ public sealed class OpeningTests : IDisposable
         await store.WriteAsync(("a", "2"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_copy_of_an_open_folder_has_all_acknowledged_writes()
     {
         Needs.Unix("a copy of a locked file");
@@ -245,7 +245,7 @@ public sealed class OpeningTests : IDisposable
         Assert.Equal(1, store.State.Entries);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_folder_in_use_is_rejected_even_without_its_lock_files()
     {
         Needs.Unix("the deletion of a locked file");
@@ -269,7 +269,7 @@ public sealed class OpeningTests : IDisposable
         Assert.DoesNotContain("in use", refusal.Message, StringComparison.Ordinal);
     }
 
-    [SkippableFact]
+    [Fact]
     [UnsupportedOSPlatform("windows")]
     public async Task Only_the_owner_can_access_a_folder_that_existed_before()
     {

@@ -19,7 +19,7 @@ public sealed class OwnerImpersonationTests : IDisposable
 
     public void Dispose() => _folder.Dispose();
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("diststore.lock")]
     [InlineData("diststore.mark")]
     [InlineData("CURRENT")]
@@ -44,7 +44,7 @@ public sealed class OwnerImpersonationTests : IDisposable
         Assert.False(File.Exists(Elsewhere));
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(true)]
     [InlineData(false)]
     public void A_folder_of_other_files_stays_as_it_is(bool isRestored)
@@ -69,10 +69,10 @@ public sealed class OwnerImpersonationTests : IDisposable
         Assert.Equal((1, rights), (Directory.GetFileSystemEntries(Data).Length, File.GetUnixFileMode(Data)));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Files_restored_by_root_belong_to_the_owner_of_the_folder()
     {
-        Skip.IfNot(OtherUser.Missing is null, OtherUser.Missing);
+        Needs.NothingMissing(OtherUser.Missing);
         string file = Path.Combine(_folder.Path, "backup");
         await using (FileStream backup = File.Create(file))
         await using (RocksStore store = _folder.Open())
@@ -93,10 +93,10 @@ public sealed class OwnerImpersonationTests : IDisposable
         Assert.True(owners.Length > 5 * User.Length, owners);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_error_for_files_of_root_names_the_remedy()
     {
-        Skip.IfNot(OtherUser.Missing is null, OtherUser.Missing);
+        Needs.NothingMissing(OtherUser.Missing);
         await _folder.Open().DisposeAsync();
         File.SetUnixFileMode(_folder.Path, File.GetUnixFileMode(_folder.Path) | UnixFileMode.OtherExecute);
         File.SetUnixFileMode(Path.Combine(Data, "diststore.lock"), UnixFileMode.UserRead | UnixFileMode.UserWrite);
@@ -113,10 +113,10 @@ public sealed class OwnerImpersonationTests : IDisposable
         OwnerImpersonation.Run(Data, () => DataDirectory.Acquire(Data)).Dispose();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Root_does_not_follow_links_of_other_users()
     {
-        Skip.IfNot(OtherUser.Missing is null, OtherUser.Missing);
+        Needs.NothingMissing(OtherUser.Missing);
         UnixFileMode rights = File.GetUnixFileMode(Directory.CreateDirectory(Elsewhere).FullName);
         File.CreateSymbolicLink(Data, Elsewhere);
         await RunAsync("chown", "--no-dereference", User, Data);

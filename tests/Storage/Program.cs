@@ -1,3 +1,5 @@
+using Xunit.Runner.InProc.SystemConsole;
+
 namespace Diststore.Storage.Tests;
 
 internal static class Program
@@ -25,8 +27,7 @@ internal static class Program
 
         if (args is not ["crash", string path, string seed])
         {
-            Console.Error.WriteLine("this is a test assembly: run it with dotnet test");
-            return 2;
+            return await ConsoleRunner.Run(args);
         }
 
         await CrashWriter.RunAsync(path, int.Parse(seed));

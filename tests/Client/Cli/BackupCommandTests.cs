@@ -15,13 +15,13 @@ public sealed class BackupCommandTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync();
         _server.Configuration.Change("Masters:MinInSync=2");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _server.DisposeAsync();
         _folder.Dispose();
@@ -36,7 +36,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.EndsWith("missing/ does not exist; create it first\n", run.Error, StringComparison.Ordinal);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_backup_has_its_name_once_it_is_whole()
     {
         Needs.Unix("file modes");
@@ -99,7 +99,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal(0, (await BackUpAsync("a.backup", "--directory", settings.Path)).Code);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_node_with_a_low_disk_can_be_backed_up_to_another_one()
     {
         Needs.Linux("/dev/shm");
@@ -109,7 +109,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal(0, (await BackUpAsync("a.backup", "--directory", settings.Path)).Code);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Pipes_are_written_to_and_links_are_followed()
     {
         string pipe = _folder["pipe"];

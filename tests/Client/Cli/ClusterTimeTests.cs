@@ -42,7 +42,7 @@ public sealed class ClusterTimeTests
         Assert.Contains("this machine's clock", run.Error, StringComparison.Ordinal);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_restore_gives_its_temporary_node_the_time()
     {
         using var daemon = new FakeDaemon();

@@ -6,7 +6,7 @@ using Diststore.Tests.Common.Redis;
 namespace Diststore.Client.Tests.Cli;
 
 /// <summary>The data of Redis clients, as HTTP and the command line show it.</summary>
-public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
+public sealed class CollectionCommandTests : IAsyncLifetime
 {
     private const int Jobs = 2500;
 
@@ -14,7 +14,7 @@ public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
     private DiststoreTestNode _node = null!;
     private Wire _redis = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = await DiststoreTestNode.StartWithRedisAsync();
         _redis = await Wire.ConnectAsync(_node.RedisPort);
@@ -33,10 +33,9 @@ public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
         );
     }
 
-    public Task DisposeAsync() => _node.DisposeAsync().AsTask();
-
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        await _node.DisposeAsync();
         _http.Dispose();
         _redis.Dispose();
     }

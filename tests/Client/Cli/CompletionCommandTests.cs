@@ -28,7 +28,7 @@ public sealed class CompletionCommandTests
         Assert.Equal(2, (await CliRun.OfAsync([], canAsk: false, "completion", "tcsh")).Code);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Bash_accepts_the_script()
     {
         Needs.Linux("bash 4 or later");

@@ -15,13 +15,13 @@ public abstract class ConfiguringFixture : IAsyncLifetime
 
     private protected DiststoreClient Client { get; private set; } = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Node = await DiststoreTestNode.StartWithRedisAsync(time: Time, hasHistory: true);
         Client = Node.CreateClient();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await Node.DisposeAsync();
         Client.Dispose();

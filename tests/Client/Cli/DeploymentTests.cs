@@ -9,10 +9,10 @@ namespace Diststore.Client.Tests.Cli;
 /// <summary>The deployments of <c>apply</c> and <c>rollback --prefix</c>.</summary>
 public sealed class DeploymentTests : ConfiguringFixture
 {
-    [SkippableFact]
+    [Fact]
     public async Task Three_commits_of_two_authors_are_listed_and_undone()
     {
-        Skip.If(Programs.Find("git") is null, "git is not installed");
+        Assert.SkipWhen(Programs.Find("git") is null, "git is not installed");
         Git("init", "-q");
         string[] first = await DeployAsync("Ann", "Begin", ("a", "1"), ("b", "1"));
         string[] second = await DeployAsync("Bö\e[2J", "Change\t\u202Eb", ("b", "2"));

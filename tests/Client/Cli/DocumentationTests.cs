@@ -25,7 +25,7 @@ public sealed partial class DocumentationTests
         ("old/2", "2"),
     ];
 
-    [SkippableFact]
+    [Fact]
     public async Task Every_example_can_be_parsed()
     {
         Needs.Unix("bash");

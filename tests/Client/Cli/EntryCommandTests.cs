@@ -16,9 +16,9 @@ public sealed class EntryCommandTests : IAsyncLifetime
 
     private string Url => $"http://127.0.0.1:{_server.Port}";
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync();
+    public async ValueTask InitializeAsync() => _server = await TestServer.StartAsync();
 
-    public Task DisposeAsync() => _server.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _server.DisposeAsync();
 
     [Fact]
     public async Task A_value_comes_back_as_it_went_in()
@@ -342,7 +342,7 @@ public sealed class EntryCommandTests : IAsyncLifetime
         Assert.Equal("piped", (await CliRun.OfAsync(_server, "get", "k")).Output);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Arguments_with_invalid_UTF8_are_rejected()
     {
         CliRun run = await Shell.RunAsync(

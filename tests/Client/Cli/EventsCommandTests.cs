@@ -9,7 +9,7 @@ public sealed class EventsCommandTests : IAsyncLifetime
 {
     private TestServer _server = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync();
         _server.Store.Events.AddRange([
@@ -18,7 +18,7 @@ public sealed class EventsCommandTests : IAsyncLifetime
         ]);
     }
 
-    public Task DisposeAsync() => _server.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _server.DisposeAsync();
 
     [Fact]
     public async Task The_newest_event_is_the_last_line()

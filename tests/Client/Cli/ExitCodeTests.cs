@@ -15,7 +15,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
     private readonly TempDirectory _folder = new();
     private TestServer _server = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync(static options => options.UseAdminTokens("secret"));
         await File.WriteAllTextAsync(_folder["token"], "secret\n");
@@ -30,7 +30,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
         }
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _server.DisposeAsync();
         _folder.Dispose();
@@ -73,12 +73,15 @@ public sealed class ExitCodeTests : IAsyncLifetime
         Assert.Single(run.Error.TrimEnd('\n').Split('\n'));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_full_disk_is_6_and_an_export_leaves_nothing_there()
     {
         // Not the small disk, because a test of the store can fill that one at the same time.
         string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
-        Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_MEDIUM_DISK names no file system that the test may fill");
+        Assert.SkipWhen(
+            string.IsNullOrEmpty(disk),
+            "DISTSTORE_MEDIUM_DISK names no file system that the test may fill"
+        );
         _server.Store.BackupParts = new([new byte[1_000_000]]);
         CliRun run = await Shell.RunAsync(
             _server,
@@ -101,7 +104,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
         );
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_backup_to_memory_is_refused_also_through_a_link()
     {
         Needs.Linux("/dev/shm");
@@ -118,7 +121,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task An_interrupt_is_130_and_leaves_no_files()
     {
         // The server stops responding once the export has begun its file.
@@ -146,7 +149,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
         Assert.Contains("diststore: interrupted\n", run.Error, StringComparison.Ordinal);
     }
 
-    [SkippableTheory, Trait("Category", "long")]
+    [Theory, Trait("Category", "long")]
     [InlineData("put", "k", "--file")]
     [InlineData("export")]
     public async Task An_interrupt_ends_the_wait_for_a_pipes_other_end(params string[] line)

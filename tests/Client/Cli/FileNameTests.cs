@@ -14,20 +14,20 @@ public sealed class FileNameTests : IAsyncLifetime
     private readonly TempDirectory _folder = new();
     private TestServer _server = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync();
         _server.Store.Change(new Entry("k", "v"u8.ToArray(), "text/plain", new LogPosition(1, 1)));
         _server.Store.BackupParts = new([new byte[10], SHA256.HashData(new byte[10])]);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _server.DisposeAsync();
         _folder.Dispose();
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("-")]
     [InlineData("/dev/stdin")]
     public async Task A_dash_is_standard_input(string name)
@@ -45,7 +45,7 @@ public sealed class FileNameTests : IAsyncLifetime
         );
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("-")]
     [InlineData("/dev/stdout")]
     public async Task A_dash_is_standard_output(string name)
@@ -66,7 +66,7 @@ public sealed class FileNameTests : IAsyncLifetime
         );
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task An_open_file_is_appended_to_and_not_replaced()
     {
         CliRun run = await Shell.RunAsync(

@@ -18,14 +18,14 @@ public sealed class KeyRestoreTests : IAsyncLifetime
     private (int Port, Connections By) _backup;
     private (int Port, Connections By) _cluster;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _terminal = new Terminal(Stream.Null, Stream.Null, TextWriter.Null, _messages);
         _backup = await StartAsync();
         _cluster = await StartAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _clients.ForEach(static client => client.Dispose());
         foreach (IAsyncDisposable opened in _opened)

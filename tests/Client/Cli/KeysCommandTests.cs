@@ -6,7 +6,7 @@ public sealed class KeysCommandTests : IAsyncLifetime
 {
     private TestServer _server = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync();
         foreach (string key in (string[])["a/b/1", "a/b/2", "a/c", "b\nc\\", "ü"])
@@ -15,7 +15,7 @@ public sealed class KeysCommandTests : IAsyncLifetime
         }
     }
 
-    public Task DisposeAsync() => _server.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _server.DisposeAsync();
 
     [Theory]
     [InlineData("keys", "a/b/1\na/b/2\na/c\nb\\nc\\\\\nü\n")]

@@ -28,13 +28,13 @@ public sealed class MediaTypeTests : IAsyncLifetime
 
     internal static void AllowLargeValues(ServerOptions options) => options.Limits.MaxValueBytes = ByteSize.FromMiB(8);
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = await DiststoreTestNode.StartWithRedisAsync(AllowLargeValues, hasHistory: true);
         _client = _node.CreateClient();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _client.Dispose();
         await _node.DisposeAsync();

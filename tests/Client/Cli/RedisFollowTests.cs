@@ -7,13 +7,12 @@ using Diststore.Cli.Invocation;
 using Diststore.Cli.Redis;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.Client.Tests.Cli;
 
 /// <summary><c>import --follow</c> between a real Redis and a node.</summary>
 [Trait("Category", "long")]
-public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime, IDisposable
+public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int ChangesPerRound = 100;
     private const int Names = 300; // of each type, in each of two databases
@@ -25,22 +24,21 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
     private RealRedis _redis = null!;
     private DiststoreTestNode _node = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+        Needs.NothingMissing(RealRedis.Missing);
         _redis = await RealRedis.StartAsync("--enable-debug-command", "yes", "--repl-diskless-sync", "no");
         _node = await DiststoreTestNode.StartWithRedisAsync();
     }
 
-    public Task DisposeAsync() => _node?.DisposeAsync().AsTask() ?? Task.CompletedTask;
-
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        await (_node?.DisposeAsync() ?? ValueTask.CompletedTask);
         _redis?.Dispose();
         _messages.Dispose();
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task Nothing_differs_after_a_thousand_changes_a_second(bool isWayBack)
@@ -83,7 +81,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         output.WriteLine($"{run.Error}{downtime.TotalSeconds:0.0} s from the confirmation to the comparison");
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("yes\nfinish", ExitCode.Success, "1\t0\t\n")]
     [InlineData("", ExitCode.Usage, "")]
     public async Task Only_a_word_confirms_and_the_source_needs_no_right_to_write(
@@ -101,7 +99,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         Assert.Equal((code, printed), (run.Code, run.Output));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Finish_names_a_key_that_has_become_too_large_and_no_two_names_count_as_one()
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
@@ -115,7 +113,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         Assert.Contains("database 0: large", run.Error, StringComparison.Ordinal);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_source_that_restarts_empty_does_not_empty_the_target()
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
@@ -130,7 +128,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         Assert.Equal("1", await target.AskAsync("GET a"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_source_that_restarts_empty_during_a_round_destroys_nothing()
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
@@ -141,7 +139,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         });
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_replica_whose_master_restarts_empty_during_a_round_destroys_nothing()
     {
         using RealRedis redis = await RealRedis.StartAsync("--replicaof", "127.0.0.1", $"{_redis.Port}");
@@ -156,7 +154,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         });
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("FLUSHALL")]
     [InlineData("FLUSHDB", "RPUSH queue new")]
     [InlineData("CLIENT KILL TYPE pubsub", "FLUSHALL", "SET new 1")]
@@ -169,7 +167,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         );
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Another_cluster_has_another_history()
     {
         await using DiststoreTestNode other = await DiststoreTestNode.StartWithRedisAsync();
@@ -180,7 +178,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         Assert.Contains("another cluster", second.History.FindBreakSince(first.History), StringComparison.Ordinal);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_busy_source_is_awaited_and_the_delete_of_its_last_key_is_followed()
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
@@ -201,10 +199,10 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         Assert.Equal((ExitCode.Success, "0\t0\t0\n"), (run.Code, run.Output));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task With_force_a_key_that_no_longer_fits_keeps_its_value_and_is_named()
     {
-        Skip.If(RealRedis.Version8 is null, "REDIS_8_SERVER names no program");
+        Assert.SkipWhen(RealRedis.Version8 is null, "REDIS_8_SERVER names no program");
         using RealRedis redis = await RealRedis.StartProgramAsync(RealRedis.Version8);
         using Wire source = await Wire.ConnectAsync(redis.Port);
         await source.SendAsync("SET string old", "HSET hash field old");
@@ -221,7 +219,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         Assert.Matches("kept the former value.*MaxValueBytes.:\n  database 0: string", run.Error);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("stream", "XADD key MAXLEN 3000 * job 1")]
     [InlineData("list", "RPUSH key job")]
     public async Task The_read_of_a_value_does_not_chase_a_faster_writer(string type, string append)
@@ -245,7 +243,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         Assert.Equal(2000, count);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_stream_that_is_replaced_during_its_copy_is_copied_again()
     {
         using RealRedis other = await RealRedis.StartAsync();
@@ -270,7 +268,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         Assert.Matches("cmdstat_xsetid:.*failed_calls=1", await target.AskAsync("INFO commandstats"));
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(60, 60)]
     [InlineData(70, null)]
     public async Task Beyond_64_MiB_of_changed_names_all_keys_count_as_changed(int written, int? collected)

@@ -18,9 +18,9 @@ public sealed partial class RedisImportTests
 
     private static readonly long Tomorrow = DateTimeOffset.UtcNow.AddDays(1).ToUnixTimeMilliseconds();
 
-    public RedisImportTests() => Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+    public RedisImportTests() => Needs.NothingMissing(RealRedis.Missing);
 
-    [SkippableFact]
+    [Fact]
     public async Task All_types_move_to_a_node_and_back()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -70,7 +70,7 @@ public sealed partial class RedisImportTests
         Assert.Equal(expected, await SendAsync(back.Port, reads));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Streams_keep_their_ids_groups_and_pending_entries_even_of_removed_entries()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -120,7 +120,7 @@ public sealed partial class RedisImportTests
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Collections_beyond_the_limits_of_a_command_move_in_pieces()
     {
         const int Count = 12_000;
@@ -157,7 +157,7 @@ public sealed partial class RedisImportTests
         Assert.Equal(await SendAsync(redis.Port, reads), await SendAsync(node.RedisPort, reads));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_collection_moves_in_long_commands_until_it_is_large()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -177,7 +177,7 @@ public sealed partial class RedisImportTests
         Assert.Contains("cmdstat_rpush:calls=8,", counts, StringComparison.Ordinal);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Keys_that_a_node_cannot_take_are_reported_and_skipped_only_with_force()
     {
         using RealRedis redis = await RealRedis.StartAsync("--databases", "17");
@@ -207,10 +207,10 @@ public sealed partial class RedisImportTests
         Assert.Equal([":1"], await SendAsync(node.RedisPort, "DBSIZE"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_way_back_keeps_the_keys_that_force_has_skipped()
     {
-        Skip.If(RealRedis.Version8 is null, "REDIS_8_SERVER names no program");
+        Assert.SkipWhen(RealRedis.Version8 is null, "REDIS_8_SERVER names no program");
         using RealRedis redis = await RealRedis.StartProgramAsync(RealRedis.Version8, "--databases", "17");
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
         await SendAsync(
@@ -242,7 +242,7 @@ public sealed partial class RedisImportTests
         Assert.Equal([":2"], await SendAsync(redis.Port, "LLEN list"));
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(5, 0, ExitCode.Negative)]
     [InlineData(3, 2 * MiB, ExitCode.Refused)]
     public async Task A_value_that_stays_incomplete_does_not_replace_the_former_one(int lastMiB, int quota, int code)
@@ -258,7 +258,7 @@ public sealed partial class RedisImportTests
         Assert.True(run.Code == code, run.Error);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_dry_run_names_the_keys_that_would_go_and_the_settings_to_carry_over()
     {
         using RealRedis redis = await RealRedis.StartAsync(
@@ -280,7 +280,7 @@ public sealed partial class RedisImportTests
         Assert.Equal(["[old 1 2]"], await SendAsync(node.RedisPort, "MGET both one two"));
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("copying and comparing takes")]
     [InlineData(BeforeComparison)]
     public async Task A_source_that_is_flushed_and_written_again_replaces_nothing(string moment)
@@ -300,7 +300,7 @@ public sealed partial class RedisImportTests
         Assert.Equal(["1"], await SendAsync(node.RedisPort, "GET a"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_import_waits_for_a_source_that_is_busy_at_the_start()
     {
         using RealRedis redis = await RealRedis.StartAsync("--lua-time-limit", "10");
@@ -318,7 +318,7 @@ public sealed partial class RedisImportTests
         AssertRun(await patient, ExitCode.Success, "1\t0\t0\n");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_higher_limit_of_the_node_allows_larger_strings_and_elements()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -336,7 +336,7 @@ public sealed partial class RedisImportTests
         AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Success, "4\t0\t0\n");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task An_oversized_string_is_reported_without_reading_it()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -345,10 +345,10 @@ public sealed partial class RedisImportTests
         AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Refused, "", "(Limits:MaxValueBytes)");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Expiring_fields_released_entries_and_the_types_of_modules_are_reported()
     {
-        Skip.If(RealRedis.Version8 is null, "REDIS_8_SERVER names no program");
+        Assert.SkipWhen(RealRedis.Version8 is null, "REDIS_8_SERVER names no program");
         using RealRedis redis = await RealRedis.StartProgramAsync(RealRedis.Version8);
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
         await SendAsync(redis.Port, "HSET h a 1 b 2", "HEXPIRE h 999 FIELDS 1 b", "VADD v VALUES 1 1 a", "HSET ok a 1");
@@ -367,7 +367,7 @@ public sealed partial class RedisImportTests
         AssertRun(run, ExitCode.Success, "1\t3\t0\n", "vectorset belongs to a module:\n  database 0: v\n");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_import_waits_for_a_server_that_is_loading_until_the_timeout()
     {
         using RealRedis redis = await RealRedis.StartAsync(
@@ -388,7 +388,7 @@ public sealed partial class RedisImportTests
         await reload;
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_key_is_repeated_if_the_target_is_loading_during_the_copy()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -405,7 +405,7 @@ public sealed partial class RedisImportTests
         Assert.Contains("LOADING", (await SendAsync(target.Port, "INFO errorstats"))[0], StringComparison.Ordinal);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("ZADD k {0} member-{0}")]
     [InlineData("HSET k field-{0} {0}")]
     [InlineData("SADD k member-{0}")]
@@ -429,7 +429,7 @@ public sealed partial class RedisImportTests
             double.Parse(text.Split(label)[1].Split(' ', '\r')[0], CultureInfo.InvariantCulture);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_quota_and_functions_are_reported_and_a_failed_copy_says_what_to_do()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -469,7 +469,7 @@ public sealed partial class RedisImportTests
         );
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("app:*")]
     [InlineData("*:list")]
     public async Task A_user_who_has_only_the_matching_keys_can_import_in_both_directions(string pattern)
@@ -502,7 +502,7 @@ public sealed partial class RedisImportTests
         Assert.Equal(["[a b]", ":2"], await SendAsync(redis.Port, "LRANGE app:list 0 -1", "DBSIZE"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_target_with_keys_needs_replace_and_a_repetition_doubles_nothing()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -521,7 +521,7 @@ public sealed partial class RedisImportTests
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_server_is_not_copied_onto_itself()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -534,7 +534,7 @@ public sealed partial class RedisImportTests
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Swapped_addresses_do_not_empty_the_server_that_has_the_data()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -547,7 +547,7 @@ public sealed partial class RedisImportTests
         Assert.Equal(["1"], await SendAsync(redis.Port, "GET a"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_replica_that_has_lost_its_master_is_no_source()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -556,7 +556,7 @@ public sealed partial class RedisImportTests
         AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Refused, "", "not in sync");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_target_whose_clock_would_expire_live_keys_is_refused()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -565,7 +565,7 @@ public sealed partial class RedisImportTests
         AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Refused, "", "set both clocks");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_changes_of_a_writer_that_was_not_stopped_are_named()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -604,7 +604,7 @@ public sealed partial class RedisImportTests
         AssertRun(await ImportAsync(redis.Port, node.RedisPort, "--replace"), ExitCode.Success, "9\t0\t0\n");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Keys_that_expire_meanwhile_are_no_difference()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -619,7 +619,7 @@ public sealed partial class RedisImportTests
         static string[] Expiring(int i) => [i % 10 == 0 ? $"XADD {i} * a b" : $"SET {i} a", $"PEXPIRE {i} {i}"];
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_source_without_CONFIG_MEMORY_and_PEXPIRETIME_works()
     {
         using RealRedis redis = await RealRedis.StartAsync([
@@ -643,7 +643,7 @@ public sealed partial class RedisImportTests
         Assert.Equal(":-1", replies[2]);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Cluster_mode_an_absent_server_and_a_replica_as_target_are_refused()
     {
         int[] free = Ports.Free(2, [IPAddress.Loopback]);
@@ -655,7 +655,7 @@ public sealed partial class RedisImportTests
         AssertRun(await ImportAsync(replica.Port, replica.Port), ExitCode.Refused, "", "is a replica");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Passwords_and_TLS_work_and_no_password_is_shown()
     {
         using var folder = new TempDirectory();

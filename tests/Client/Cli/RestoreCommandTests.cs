@@ -7,7 +7,7 @@ public sealed class RestoreCommandTests : IDisposable
 
     public void Dispose() => _daemon.Dispose();
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("--restore /monday.backup", "/monday.backup")]
     [InlineData("--restore /monday.backup --from-cluster live", "/monday.backup", "--from-cluster", "live")]
     [InlineData("--empty", "--empty")]
@@ -21,7 +21,7 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Equal([$"{operation} --config {config} --dry-run", $"{operation} --config {config}"], _daemon.Asked);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("y", 1)]
     [InlineData(null, 2)]
     public async Task Without_a_yes_nothing_is_changed(string? typed, int code)
@@ -34,7 +34,7 @@ public sealed class RestoreCommandTests : IDisposable
         );
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_daemon_is_found_on_the_PATH_or_by_its_variable()
     {
         string[] line = ["restore", "--empty", "--yes"];
@@ -50,7 +50,7 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Equal(6, (await misnamed.RunAsync(line)).Code);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_refusal_of_the_daemon_is_the_error()
     {
         _daemon.Refuse();
@@ -64,7 +64,7 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Single(_daemon.Asked);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Keys_need_a_Redis_port()
     {
         await File.WriteAllTextAsync(Path.Combine(_daemon.Folder, "diststore.json"), "{}");
@@ -76,7 +76,7 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Empty(_daemon.Asked);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData]
     [InlineData("monday.backup", "--empty")]
     [InlineData("--source", "a", "--empty")]

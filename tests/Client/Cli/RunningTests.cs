@@ -3,7 +3,7 @@ using Diststore.Tests.Common;
 namespace Diststore.Client.Tests.Cli;
 
 /// <summary>The commands that <c>lock</c> and <c>watch</c> run.</summary>
-public sealed class RunningTests : IAsyncLifetime, IDisposable
+public sealed class RunningTests : IAsyncLifetime
 {
     private readonly TempDirectory _folder = new();
     private readonly CancellationTokenSource _interrupt = new();
@@ -12,22 +12,21 @@ public sealed class RunningTests : IAsyncLifetime, IDisposable
 
     private string Notes => File.Exists(_folder["notes"]) ? File.ReadAllText(_folder["notes"]) : "";
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = await DiststoreTestNode.StartAsync();
         _client = _node.CreateClient();
     }
 
-    public async Task DisposeAsync() => await _node.DisposeAsync();
-
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        await _node.DisposeAsync();
         _client.Dispose();
         _interrupt.Dispose();
         _folder.Dispose();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_command_gets_its_fencing_token_and_gives_its_exit_code_and_the_lock_is_released()
     {
         Needs.Unix("sh");
@@ -39,7 +38,7 @@ public sealed class RunningTests : IAsyncLifetime, IDisposable
         Assert.Null(await _client.GetAsync("job"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_command_has_no_child_that_it_has_not_started()
     {
         Needs.Linux("/proc");
@@ -62,7 +61,7 @@ public sealed class RunningTests : IAsyncLifetime, IDisposable
         Assert.Equal("", Notes);
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_lost_lock_ends_the_children_of_the_command_even_if_they_ignore_the_signal()
     {
         Needs.Linux("/proc");
@@ -83,7 +82,7 @@ public sealed class RunningTests : IAsyncLifetime, IDisposable
         await Eventually.TrueAsync(() => !File.Exists($"/proc/{Notes.Trim()}/fd/0"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_watch_runs_its_command_one_at_a_time_and_last_with_the_last_state()
     {
         Needs.Unix("sh");

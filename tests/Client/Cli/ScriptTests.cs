@@ -16,9 +16,9 @@ public sealed class ScriptTests : IAsyncLifetime
 
     private DiststoreTestNode Node { get; set; } = null!;
 
-    public async Task InitializeAsync() => Node = await DiststoreTestNode.StartAsync();
+    public async ValueTask InitializeAsync() => Node = await DiststoreTestNode.StartAsync();
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await Node.DisposeAsync();
         Folder.Dispose();

@@ -38,7 +38,7 @@ public sealed class SetupCommandTests : IDisposable
         _machines.Dispose();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Each_role_gets_only_its_secrets_and_no_other_user_can_read_them()
     {
         await InitAsync();
@@ -72,7 +72,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.DoesNotContain(key, string.Concat(Daemon.Asked), StringComparison.Ordinal);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("--gateway")]
     [InlineData("--cache-only")]
     public async Task A_printed_file_is_converted_to_what_its_nodes_will_print_but_not_back(string role)
@@ -104,7 +104,7 @@ public sealed class SetupCommandTests : IDisposable
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_join_file_as_the_argument_is_not_quoted_and_an_endless_one_is_refused()
     {
         string line = JoinFile.ForNewCluster([A, B, C]).ToLine();
@@ -113,7 +113,7 @@ public sealed class SetupCommandTests : IDisposable
         await FailAsync("b", "", "the join file has more than", "join", "/dev/zero");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_taken_port_is_named_with_its_option_before_anything_is_written()
     {
         Needs.Linux("all of 127.0.0.0/8");
@@ -126,7 +126,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal(6390, JoinFile.Parse(await JoinFileAsync()).RedisPort);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_port_of_a_program_that_has_just_exited_is_free()
     {
         Needs.Linux("all of 127.0.0.0/8");
@@ -143,7 +143,7 @@ public sealed class SetupCommandTests : IDisposable
         await SucceedAsync("a", "", "init", A);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_machine_refuses_another_key_another_role_and_other_options()
     {
         await InitAsync();
@@ -157,7 +157,7 @@ public sealed class SetupCommandTests : IDisposable
         await FailAsync("a", "", "lacks this machine's address", "init", B);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task An_unlisted_machine_becomes_a_full_node_only_on_request()
     {
         await InitAsync();
@@ -170,7 +170,7 @@ public sealed class SetupCommandTests : IDisposable
         await SucceedAsync("web", await JoinFileAsync(), "join", "-", "--update");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_error_for_a_wrong_role_names_all_files_of_the_machine()
     {
         await InitAsync();
@@ -183,7 +183,7 @@ public sealed class SetupCommandTests : IDisposable
         );
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_first_init_points_to_tokens_and_backups()
     {
         CliRun init = await InitAsync();
@@ -191,7 +191,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Matches("(?s)secrets/admin-token.*diststore token create.*diststore backup", init.Error);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_wrong_key_sets_up_nothing_unless_another_node_accepts_it()
     {
         await InitAsync();
@@ -215,7 +215,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal(Read("a", "secrets/cluster-key"), Read("b", "secrets/cluster-key"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Data_without_settings_is_refused_and_so_is_a_file_that_would_begin_a_twin_cluster()
     {
         await SucceedAsync("a", "", "init", A);
@@ -228,7 +228,7 @@ public sealed class SetupCommandTests : IDisposable
         await FailAsync("a", "", "has data, but this machine has no settings", "init", A);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_node_of_a_grown_cluster_never_lists_only_itself()
     {
         await SucceedAsync("a", "", "init", A);
@@ -240,7 +240,7 @@ public sealed class SetupCommandTests : IDisposable
         await FailAsync("b", "", "different IPv4 addresses", "init", "224.0.0.1");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_second_command_cannot_change_a_locked_folder_and_a_later_one_removes_what_a_killed_one_left()
     {
         await InitAsync();
@@ -255,7 +255,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal(before, FilesOf("a"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Only_an_update_changes_the_admin_token_and_addresses_and_it_keeps_all_other_settings()
     {
         await SucceedAsync("a", "", "init", A);
@@ -276,7 +276,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal(settings.Replace($"\"{A}\"", $"\"{A},{B},{C}\""), Read("b", "diststore.json"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_replaced_admin_token_does_not_count_as_deleted_at_the_next_start()
     {
         await SucceedAsync("a", "", "init", A, B, C, "--address", A);
@@ -288,7 +288,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.False(File.Exists(listed));
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_revoked_admin_token_is_reported_and_replaces_none_that_works()
     {
         await SucceedAsync("a", "", "init", A, B, C, "--address", A, "--no-tls");
@@ -328,7 +328,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal("c", Assert.Single(settings.With("Cluster:Join", "c").Join));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_admin_token_goes_only_to_the_addresses_of_the_settings()
     {
         await SucceedAsync("a", "", "init", A, B, C, "--address", B);
@@ -354,7 +354,7 @@ public sealed class SetupCommandTests : IDisposable
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_user_who_takes_the_ports_of_a_stopped_node_gets_no_token_and_the_error_names_the_certificate()
     {
         await InitAsync();
@@ -381,7 +381,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.False(plain.Pending());
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_certificate_follows_the_address_and_the_CA()
     {
         CliRun init = await SucceedAsync("a", "", "init", A, "--name", "first");
@@ -399,7 +399,7 @@ public sealed class SetupCommandTests : IDisposable
         AssertCertified("b", C);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_certificate_of_an_operator_is_never_replaced_and_a_node_of_their_CA_needs_one()
     {
         using TrialAuthority authority = CertificateFolder.NewAuthority();
@@ -417,7 +417,7 @@ public sealed class SetupCommandTests : IDisposable
         AssertCertified("b", "localhost");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_join_file_of_a_cluster_without_TLS_allows_plain_clients_anywhere()
     {
         await SucceedAsync("a", "", "init", A, "--no-tls");

@@ -7,7 +7,7 @@ namespace Diststore.Client.Tests.Cli;
 /// <summary>The folders that <c>apply</c> reads, and what it prints before it writes.</summary>
 public sealed class SourceFolderTests : ConfiguringFixture
 {
-    [SkippableTheory]
+    [Theory]
     [InlineData("../../secret", null)]
     [InlineData("../.git/config", null)]
     [InlineData("../.env", null)]
@@ -42,7 +42,7 @@ public sealed class SourceFolderTests : ConfiguringFixture
         Assert.Equal(value is null ? [] : [$"link text/plain {value}"], await EntriesAsync());
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Neither_a_linked_folder_nor_a_typo_prints_a_secret()
     {
         Needs.Unix("symbolic links");

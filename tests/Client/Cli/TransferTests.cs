@@ -49,13 +49,13 @@ public sealed class TransferTests : IAsyncLifetime
 
     private string Export => _folder["export"];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _from = await TestServer.StartAsync();
         _to = await TestServer.StartAsync(options => _limits = options.Limits);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _from.DisposeAsync();
         await _to.DisposeAsync();
@@ -154,7 +154,7 @@ public sealed class TransferTests : IAsyncLifetime
         Assert.Empty(Partials());
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task An_export_streams_to_a_pipe()
     {
         Fill(_from, 10);
@@ -172,7 +172,7 @@ public sealed class TransferTests : IAsyncLifetime
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Only_the_owner_can_read_an_export()
     {
         Needs.Unix("file modes");

@@ -14,9 +14,9 @@ public sealed class TypedInputTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync();
+    public async ValueTask InitializeAsync() => _server = await TestServer.StartAsync();
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _server.DisposeAsync();
         _folder.Dispose();
@@ -137,7 +137,7 @@ public sealed class TypedInputTests : IAsyncLifetime
         Assert.Equal(code == 0, _server.Store.Replicated.ContainsKey("a"));
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_watch_ends_with_the_reader_of_its_pipe()
     {
         Needs.Unix("a shell");

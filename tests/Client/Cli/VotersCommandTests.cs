@@ -3,7 +3,7 @@ namespace Diststore.Client.Tests.Cli;
 /// <summary><c>diststore voters</c> passes the request to the daemon, which has the cluster key.</summary>
 public sealed class VotersCommandTests
 {
-    [SkippableFact]
+    [Fact]
     public async Task The_request_goes_to_the_daemon_and_the_voters_are_shown()
     {
         using var daemon = new FakeDaemon();
@@ -27,7 +27,7 @@ public sealed class VotersCommandTests
         );
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_release_of_a_permit_goes_to_the_daemon()
     {
         using var daemon = new FakeDaemon();

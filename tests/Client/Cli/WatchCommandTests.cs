@@ -14,7 +14,7 @@ public sealed class WatchCommandTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync();
         await CliRun.OfAsync(_server, "put", "a/1", "one");
@@ -22,7 +22,7 @@ public sealed class WatchCommandTests : IAsyncLifetime
         await CliRun.OfAsync(_server, "delete", "b");
     }
 
-    public Task DisposeAsync() => _server.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _server.DisposeAsync();
 
     [Fact]
     public async Task Changes_are_printed_one_per_line()

@@ -13,9 +13,9 @@ public sealed partial class LeaseExpiryTests : IAsyncLifetime
     private readonly TestTime _nodeTime = new() { Runs = true, HasSystemTimers = true };
     private DiststoreTestNode _node = null!;
 
-    public async Task InitializeAsync() => _node = await DiststoreTestNode.StartAsync(_nodeTime);
+    public async ValueTask InitializeAsync() => _node = await DiststoreTestNode.StartAsync(_nodeTime);
 
-    public async Task DisposeAsync() => await _node.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _node.DisposeAsync();
 
     [Theory]
     [InlineData(false)]
@@ -48,11 +48,11 @@ public sealed partial class LeaseExpiryTests : IAsyncLifetime
             (await client.GetAsync(Key, ReadOptions.Strong))!.Version;
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_requests_of_the_readme_share_a_lease_with_the_client()
     {
         Needs.Linux("bash");
-        Skip.If(Programs.Find("curl") is null, "curl is not installed");
+        Assert.SkipWhen(Programs.Find("curl") is null, "curl is not installed");
         string readme = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "src/Client/README.md"));
         string[] blocks = [.. Blocks().Matches(readme).Select(static block => block.Groups[1].Value)];
         (string acquire, string renew, string release) = (blocks[0], blocks[1], blocks[2]);

@@ -12,7 +12,7 @@ public sealed class ExceptionTextTests
     [Fact]
     public void An_unexpected_exception_keeps_its_type_and_stack_and_loses_the_key()
     {
-        Exception bug = Record.Exception(() => new Dictionary<string, int>()[Secret]);
+        Exception bug = Assert.Throws<KeyNotFoundException>(() => new Dictionary<string, int>()[Secret]);
 
         string reason = ExceptionText.ReasonOf(bug);
 
@@ -26,7 +26,7 @@ public sealed class ExceptionTextTests
     [Fact]
     public void A_cause_is_described_by_the_same_rules()
     {
-        Exception cause = Record.Exception(() => int.Parse(Secret, CultureInfo.InvariantCulture));
+        Exception cause = Assert.Throws<FormatException>(() => int.Parse(Secret, CultureInfo.InvariantCulture));
 
         string reason = ExceptionText.ReasonOf(new AggregateException(cause));
 

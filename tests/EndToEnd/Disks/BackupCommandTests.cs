@@ -24,7 +24,7 @@ public sealed partial class BackupCommandTests : IAsyncLifetime
 
     private string Cache => _folder["cache"];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={_redisPort}"] }
@@ -35,13 +35,13 @@ public sealed partial class BackupCommandTests : IAsyncLifetime
         _entry = _cluster[view.Secondary!];
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
         _folder.Dispose();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_killed_restore_leaves_no_half_key_and_its_repeat_ends_through_a_failover()
     {
         Needs.Linux("/proc");
@@ -86,7 +86,7 @@ public sealed partial class BackupCommandTests : IAsyncLifetime
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_wrong_file_or_pattern_changes_nothing()
     {
         await RunAsync(0, "backup", "a.backup");
@@ -117,10 +117,10 @@ public sealed partial class BackupCommandTests : IAsyncLifetime
         Assert.Empty(Directory.GetFileSystemEntries(Cache));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_backup_survives_a_stalled_reader_and_finds_room_on_a_small_disk()
     {
-        Skip.If(LoopDisk.Missing is not null, LoopDisk.Missing);
+        Needs.NothingMissing(LoopDisk.Missing);
         byte[] value = new byte[4_000_000];
         for (int number = 0; number < 10; number++)
         {

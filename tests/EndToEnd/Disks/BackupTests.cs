@@ -19,7 +19,7 @@ public sealed class BackupTests
 
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(60);
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task What_was_acknowledged_before_a_backup_is_there_after_a_restore_and_versions_and_changes_go_on()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -70,7 +70,7 @@ public sealed class BackupTests
     }
 
     /// <summary>Asks the secondary, which learns last that a write is committed.</summary>
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task What_was_acknowledged_is_in_a_backup_that_is_asked_for_at_once()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
@@ -87,7 +87,7 @@ public sealed class BackupTests
     }
 
     /// <summary>The connection breaks during a backup, and the client can detect it.</summary>
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_backup_whose_master_dies_under_it_breaks_off_and_is_refused()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });

@@ -13,7 +13,7 @@ public sealed class DamageTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    [SkippableFact]
+    [Fact]
     public async Task When_a_sync_finds_damage_of_the_last_master_its_data_is_quarantined_and_no_node_replaces_it()
     {
         await using ProcessCluster cluster = await StartAsync();
@@ -65,7 +65,7 @@ public sealed class DamageTests
         Assert.False(learner.HasLogged("Primary in view"), learner.Output);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_backup_that_meets_damage_breaks_off_and_the_master_syncs_in_full()
     {
         await using ProcessCluster cluster = await StartAsync();
@@ -92,7 +92,7 @@ public sealed class DamageTests
         await Damage.CheckAllAsync(damaged.Http, cluster.Tails);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_watch_that_reads_damage_is_never_incomplete_and_the_other_master_takes_over()
     {
         await using ProcessCluster cluster = await StartAsync();

@@ -10,7 +10,7 @@ public sealed class DiskTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_damaged_table_of_the_secondary_is_never_served_and_it_syncs_in_full()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
@@ -163,11 +163,11 @@ public sealed class DiskTests
         Assert.Contains("was cut off", last.Output, StringComparison.Ordinal);
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     [UnsupportedOSPlatform("windows")]
     public async Task A_node_without_root_warns_on_a_volume_of_root_and_keeps_its_files_private()
     {
-        Skip.IfNot(OtherUser.Missing is null, OtherUser.Missing);
+        Needs.NothingMissing(OtherUser.Missing);
         using var silo = new OneSilo();
 
         // Like a new volume with Kubernetes' fsGroup.
@@ -185,7 +185,7 @@ public sealed class DiskTests
         Assert.Equal("", Programs.Run("find", silo.Data, "-mindepth", "1", "-perm", "/077"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_restore_says_why_it_does_nothing()
     {
         using var silo = new OneSilo();
@@ -196,7 +196,7 @@ public sealed class DiskTests
         Assert.Empty(Directory.EnumerateFiles(silo.Data, "*.sst"));
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_secondary_whose_disk_is_full_is_dropped_and_nothing_is_lost()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");
@@ -225,7 +225,7 @@ public sealed class DiskTests
         await SmallDisk.HoldsAsync(cluster[1].Http);
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_node_on_a_full_disk_says_so_and_starts_when_there_is_space()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");

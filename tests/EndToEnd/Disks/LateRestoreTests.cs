@@ -11,7 +11,7 @@ public sealed class LateRestoreTests
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_restored_node_that_starts_late_does_not_take_over_a_live_cluster()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -40,7 +40,7 @@ public sealed class LateRestoreTests
     }
 
     /// <summary>The steps of the runbook.</summary>
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task With_the_others_emptied_the_restored_node_is_the_source_whichever_starts_first(bool isFirst)

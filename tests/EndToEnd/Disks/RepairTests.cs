@@ -12,7 +12,7 @@ public sealed class RepairTests
     private const int Concurrency = 16;
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(120);
 
-    [SkippableFact]
+    [Fact]
     public async Task One_flipped_byte_on_each_master_loses_nothing()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(

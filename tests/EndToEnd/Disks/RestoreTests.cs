@@ -80,7 +80,7 @@ public sealed class RestoreTests
         }
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_disk_that_fills_up_is_said_and_a_second_try_with_room_restores_all()
     {
         using SmallDisk disk = SmallDisk.Mount("24m");

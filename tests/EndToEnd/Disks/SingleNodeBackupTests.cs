@@ -6,7 +6,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Storage;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Disks;
 
@@ -59,10 +58,10 @@ public sealed class SingleNodeBackupTests(ITestOutputHelper output) : IDisposabl
         Assert.Equal("1", (await HttpCalls.UntilKnownAsync(() => restored.Http.ReadStrongAsync("key"))).Text);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_second_disk_of_the_same_size_takes_automatic_backups()
     {
-        Skip.If(LoopDisk.Missing is not null, LoopDisk.Missing);
+        Needs.NothingMissing(LoopDisk.Missing);
         using LoopDisk first = LoopDisk.Create(_folder["first"]);
         using LoopDisk second = LoopDisk.Create(_folder["second"]);
         using SiloProcess node = await StartAsync(Path.Combine(first.Path, "data"));
@@ -73,10 +72,10 @@ public sealed class SingleNodeBackupTests(ITestOutputHelper output) : IDisposabl
         await RunAsync(6, "diststore backup first/ --keep 7 --auto --directory .");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_late_confirmation_restores_only_the_keys_of_the_preview()
     {
-        Skip.If(Programs.Find("script") is null, "script is not installed (Debian: apt-get install bsdutils)");
+        Assert.SkipWhen(Programs.Find("script") is null, "script is not installed (Debian: apt-get install bsdutils)");
         using SiloProcess node = await StartAsync(_folder["data"]);
         using Wire redis = await Wire.ConnectAsync(_ports[3]);
         await redis.SendAsync("SET jobs:lost 1", "RPUSH jobs:queue done", "BLPOP jobs:queue 0");
@@ -92,12 +91,12 @@ public sealed class SingleNodeBackupTests(ITestOutputHelper output) : IDisposabl
         Assert.Equal("[jobs:lost]", await redis.AskAsync("KEYS jobs:*"));
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(2)]
     [InlineData(-2)]
     public async Task A_restore_on_a_machine_with_a_wrong_clock_goes_by_the_time_of_the_cluster(int hoursAhead)
     {
-        Skip.IfNot(FakeClock.Missing is null, FakeClock.Missing);
+        Needs.NothingMissing(FakeClock.Missing);
         using SiloProcess node = await StartAsync(_folder["data"]);
         using Wire redis = await Wire.ConnectAsync(_ports[3]);
         await redis.SendAsync("SET session:live old EX 1800", "SET session:lost old EX 1800");
@@ -138,7 +137,7 @@ public sealed class SingleNodeBackupTests(ITestOutputHelper output) : IDisposabl
         );
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Expired_sessions_take_no_room_and_live_ones_no_more_than_the_command_asks_for()
     {
         using SmallDisk small = SmallDisk.Mount("80m");

@@ -9,7 +9,7 @@ public sealed class AvailabilityTests : IDisposable
 {
     private readonly TempDirectory _directory = new();
 
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData(false, "secondary-lost")]
     [InlineData(true, "primary-silent")]
     public async Task Without_voters_a_master_is_lost_and_everybody_says_why_writes_are_refused(
@@ -67,7 +67,7 @@ public sealed class AvailabilityTests : IDisposable
         await WaitForStatusAsync(node.Http, new WriteStatus("too-few-in-sync", true, 1), () => node.Tail);
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_lone_node_says_that_its_disk_is_full()
     {
         using SmallDisk disk = SmallDisk.Mount("48m");

@@ -3,7 +3,6 @@ using System.Globalization;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
@@ -28,7 +27,7 @@ public sealed class AwayTests(ITestOutputHelper output)
 
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(60);
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("secondary")]
     [InlineData("primary")]
     public async Task A_master_that_returns_moves_what_was_written_while_it_was_away_and_no_more(string who)

@@ -3,7 +3,6 @@ using System.Globalization;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
@@ -46,10 +45,10 @@ public sealed class CrashTests(ITestOutputHelper output)
         LosePackets,
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Nothing_acknowledged_is_lost_and_nothing_deleted_is_back_whatever_happens_to_a_node()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         using Lan lan = Lan.Create(3);
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan });
         Fault[] faults = Enum.GetValues<Fault>();

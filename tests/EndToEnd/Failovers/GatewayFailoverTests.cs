@@ -3,7 +3,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
@@ -28,9 +27,9 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
     private ProcessCluster _cluster = null!;
     private GatewayProcess _gateway = null!;
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         using (_lan)
         await using (_cluster)
@@ -42,7 +41,7 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
     }
 
     // After these restarts, one Orleans client for all silos would have bound every grain to the third node.
-    [SkippableTheory]
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task After_restarts_it_goes_on_whichever_node_freezes(bool hasOneJoinAddress)
@@ -62,7 +61,7 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
         await FreezeAsync("the cache node", (await RolesAsync()).Cache);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task It_goes_on_if_only_its_own_packets_to_and_from_the_primary_are_dropped()
     {
         await StartClusterAsync();
@@ -76,7 +75,7 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
         AssertNoErrors();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task One_reachable_node_is_enough()
     {
         await StartClusterAsync();
@@ -96,7 +95,7 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
         Assert.Equal("-LOADING no node of the cluster answers", await client.AskAsync("PING"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task It_finds_all_nodes_at_new_addresses()
     {
         await StartClusterAsync(onOneMachine: true);
@@ -128,7 +127,7 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
         await CompareAsync("the moved primary freezes", moved.First(node => node != primary), primary.Process.Pause);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Writes_take_effect_once_and_get_their_replies_if_the_primary_is_killed()
     {
         await StartClusterAsync();
@@ -145,7 +144,7 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
         AssertNoErrors();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Planned_handovers_give_no_error_even_without_idempotency_keys()
     {
         await StartClusterAsync();
@@ -165,7 +164,7 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
         AssertNoErrors();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_cache_node_delays_no_write_and_disconnects_no_subscriber()
     {
         await StartClusterAsync();
@@ -203,7 +202,7 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
 
     private async Task StartClusterAsync(bool onOneMachine = false)
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         _lan = Lan.Create(3);
         var shape = new ClusterShape
         {

@@ -3,7 +3,6 @@ using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
@@ -45,13 +44,13 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
 
     private string Scripts => _directory["scripts"];
 
-    [SkippableFact]
+    [Fact]
     public Task Every_acknowledged_job_of_Sidekiq_runs() => RunAsync(JobLoad.Sidekiq);
 
-    [SkippableFact]
+    [Fact]
     public Task Every_acknowledged_job_of_Celery_runs() => RunAsync("celery-faults.py");
 
-    [SkippableFact]
+    [Fact]
     public Task Every_acknowledged_job_of_BullMQ_runs() => RunAsync("bullmq-faults.js");
 
     /// <inheritdoc/>

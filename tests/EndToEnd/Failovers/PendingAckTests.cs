@@ -4,7 +4,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
@@ -21,7 +20,7 @@ public sealed class PendingAckTests(ITestOutputHelper output) : IAsyncLifetime
     private ProcessCluster _cluster = null!;
     private GatewayProcess? _gateway;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var shape = new ClusterShape { Nodes = 3, Settings = [$"Data:MaxBytes={QuotaMiB} MiB"] };
         _cluster = await ProcessCluster.StartAsync(shape);
@@ -29,7 +28,7 @@ public sealed class PendingAckTests(ITestOutputHelper output) : IAsyncLifetime
         await StartGatewayAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _gateway?.Dispose();
         await _cluster.DisposeAsync();
@@ -37,7 +36,7 @@ public sealed class PendingAckTests(ITestOutputHelper output) : IAsyncLifetime
 
     // kombu 5.2 sends BRPOP, runs its timers, and only then reads the reply. One timer restores old entries of the hash
     // "unacked", in a transaction that it repeats for as long as the other workers change that hash.
-    [SkippableFact]
+    [Fact]
     public async Task Celery_loses_nothing_if_its_gateway_is_killed_while_it_restores_tasks()
     {
         using JobLoad celery = NewCelery();
@@ -65,7 +64,7 @@ public sealed class PendingAckTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     // A worker records its task in "unacked" before it runs it. If that gets OOM, the worker exits.
-    [SkippableFact]
+    [Fact]
     public async Task Celery_loses_nothing_in_a_full_store()
     {
         using JobLoad celery = NewCelery();

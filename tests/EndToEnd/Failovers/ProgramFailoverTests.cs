@@ -3,7 +3,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
@@ -18,20 +17,20 @@ public sealed class ProgramFailoverTests(ITestOutputHelper output) : IAsyncLifet
     private ProcessCluster _cluster = null!;
     private GatewayProcess? _gateway;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await _cluster[1].Http.PutUntilDoneAsync("first", "1", _cluster.Tails);
         _gateway = await _cluster.StartGatewayAsync($"Redis:Port={_server.Port}");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _gateway?.Dispose();
         await _cluster.DisposeAsync();
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("socketio-faults.js")]
     [InlineData("bullmq-faults.js")]
     [InlineData("celery-faults.py")]
@@ -55,7 +54,7 @@ public sealed class ProgramFailoverTests(ITestOutputHelper output) : IAsyncLifet
     }
 
     // The script runs until Redis:MaxCommandTime, and holds up all writes meanwhile.
-    [SkippableFact]
+    [Fact]
     public async Task RQ_loses_nothing_beside_a_long_script()
     {
         using var load = new JobLoad("rq-faults.py", _server);

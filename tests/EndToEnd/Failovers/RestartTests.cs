@@ -8,7 +8,7 @@ namespace Diststore.EndToEnd.Tests.Failovers;
 /// <summary>Nodes that are killed and restarted with their data.</summary>
 public sealed partial class RestartTests
 {
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task Both_masters_killed_at_once_resume_from_their_disks()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
@@ -53,7 +53,7 @@ public sealed partial class RestartTests
         }
     }
 
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_whole_cluster_stopped_and_started_again_serves_every_key(bool killed)

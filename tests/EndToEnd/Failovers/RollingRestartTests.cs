@@ -1,7 +1,6 @@
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
@@ -19,7 +18,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
     /// <summary>The time limit until both masters are in sync again, for a slow machine with much data.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(60);
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task No_request_through_the_gateway_fails()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -49,7 +48,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         );
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Masters_in_maintenance_keep_their_roles_and_no_node_syncs_in_full()
     {
         int megabytes = LongRun.Number("DISTSTORE_RESTART_MEGABYTES", 64);

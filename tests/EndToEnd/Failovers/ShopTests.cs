@@ -8,7 +8,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Microsoft.Playwright;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
@@ -21,10 +20,10 @@ public sealed partial class ShopTests(ITestOutputHelper output)
     private const int PiecesPerPhase = 10; // for each shopper, before and after the kill
     private const int OrderLimit = 10; // as in the shop
 
-    [SkippableFact]
+    [Fact]
     public async Task Two_instances_share_a_cart_and_lose_nothing_silently_when_the_primary_is_killed()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         int redisPort = Ports.Free(1, [IPAddress.Any])[0];
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={redisPort}"] }

@@ -2,7 +2,6 @@ using System.Globalization;
 using Diststore.Client;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
@@ -37,7 +36,7 @@ public sealed class TransferTests(ITestOutputHelper output)
     private long _replayed;
     private long _sums;
 
-    [SkippableFact]
+    [Fact]
     public async Task Sums_stand_and_counters_are_exact_whoever_is_killed()
     {
         int rounds = LongRun.Number("DISTSTORE_TRANSFER_ROUNDS", 3);

@@ -4,7 +4,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Storage.Files;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
@@ -43,9 +42,9 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
         Hangs,
     }
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         using (_smallDisk)
         using (_slowDisks)
@@ -64,14 +63,14 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
     public Task The_next_primary_loses_its_disk_while_the_first_one_restarts() =>
         LoseDiskInRestartAsync(NodeRole.Primary);
 
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData(DiskFault.Lost)]
     [InlineData(DiskFault.Fails)]
     [InlineData(DiskFault.Hangs)]
     public async Task A_killed_primary_takes_over_again_if_a_fault_hits_the_next_disk_during_the_copy(DiskFault fault)
     {
         string? missing = SlowDisks.Missing ?? (fault == DiskFault.Fails ? SyscallFault.Missing : null);
-        Skip.IfNot(missing is null, missing);
+        Needs.NothingMissing(missing);
         _slowDisks = new SlowDisks();
         await StartAsync(new ClusterShape { Nodes = 3, Prefix = _slowDisks.Prefix });
         await FillAsync(_cluster[1], Megabytes);
@@ -231,7 +230,7 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
         await _load.CheckAsync(former);
     }
 
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task With_a_full_disk_of_the_witness_writes_wait_for_the_former_master(bool isFilledByOtherFile)

@@ -12,10 +12,10 @@ public sealed class WrongClockTests
 {
     private static readonly string[] Sessions = [.. Enumerable.Range(0, 100).Select(static i => $"session:{i}")];
 
-    [SkippableFact]
+    [Fact]
     public async Task Sessions_and_locks_survive_its_takeover_and_a_power_cut()
     {
-        Skip.IfNot(FakeClock.Missing is null, FakeClock.Missing);
+        Needs.NothingMissing(FakeClock.Missing);
         int port = Ports.Free(1, [IPAddress.Any])[0];
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape

@@ -3,7 +3,6 @@ using System.Globalization;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -24,7 +23,7 @@ public sealed class CasStormTests(ITestOutputHelper output)
     private int _lost;
     private int _unknown;
 
-    [SkippableFact]
+    [Fact]
     public async Task A_CAS_storm_across_failovers_has_one_winner_per_version()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

@@ -3,7 +3,6 @@ using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -16,7 +15,7 @@ public sealed class ConnectionFaultTests(ITestOutputHelper output)
 
     private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(10);
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(true, true)]
     [InlineData(false, false)]
     public async Task Writes_resume_after_a_firewall_forgets_the_connections(bool hasKey, bool includesGateway)
@@ -53,7 +52,7 @@ public sealed class ConnectionFaultTests(ITestOutputHelper output)
         output.WriteLine($"{await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)}");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_failover_needs_no_name_server_and_check_names_a_slow_one()
     {
         using NetworkNamespace network = CreateNetwork();
@@ -88,7 +87,7 @@ public sealed class ConnectionFaultTests(ITestOutputHelper output)
         await WaitForCheckAsync(third, static text => !text.Contains("name server", StringComparison.Ordinal));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Idle_connections_leave_descriptors_for_the_store_and_the_cluster()
     {
         const int Descriptors = 1024;
@@ -133,7 +132,7 @@ public sealed class ConnectionFaultTests(ITestOutputHelper output)
 
     private static NetworkNamespace CreateNetwork()
     {
-        Skip.If(NetworkNamespace.Missing is not null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         return NetworkNamespace.Create();
     }
 

@@ -3,7 +3,6 @@ using System.Globalization;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -19,7 +18,7 @@ public sealed class CutLinkTests(ITestOutputHelper output)
     private static readonly TimeSpan AddressSpreads = TimeSpan.FromSeconds(5); // of a registry that has moved
     private static readonly TimeSpan LongCut = TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_CUT_SECONDS", 120));
 
-    [SkippableFact]
+    [Fact]
     public async Task A_primary_cut_off_from_its_peer_and_the_registry_acknowledges_nothing_and_shows_nothing_beyond_the_bound()
     {
         (Lan lan, ProcessCluster cluster) = await StartAsync();
@@ -69,7 +68,7 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         );
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Only_the_link_between_the_masters_is_cut_the_primary_drops_its_peer_and_a_learner_joins()
     {
         (Lan lan, ProcessCluster cluster) = await StartAsync();
@@ -115,7 +114,7 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         );
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("primary", "secondary")]
     [InlineData("primary", "third")]
     [InlineData("secondary", "third")]
@@ -158,7 +157,7 @@ public sealed class CutLinkTests(ITestOutputHelper output)
 
     private static async Task<(Lan Lan, ProcessCluster Cluster)> StartAsync()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         Lan lan = Lan.Create(3);
         try
         {

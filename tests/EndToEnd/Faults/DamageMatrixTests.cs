@@ -4,7 +4,6 @@ using System.Text.RegularExpressions;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -41,7 +40,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
             ? [.. Case.All.Select(static one => one.Name).Where(name => Regex.IsMatch(name, pattern))]
             : [.. Usual];
 
-    [SkippableTheory]
+    [Theory]
     [MemberData(nameof(Chosen))]
     public async Task No_damage_shows_a_wrong_value_or_loses_what_a_disk_still_has(string name) =>
         output.WriteLine($"{name}: {await rig.RunAsync(Case.All.Single(one => one.Name == name))}");
@@ -71,7 +70,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
         private ProcessCluster _cluster = null!;
         private string[] _masters = [];
 
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             _cluster = await ProcessCluster.StartAsync(
                 new ClusterShape { Nodes = 3, Settings = [HttpCalls.ShortWait] }
@@ -98,7 +97,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
             for (int i = 0; i < damaged.Length; i++)
             {
                 string? file = one.File.Find(_cluster.DataOf(damaged[i]));
-                Skip.If(file is null, "RocksDB has no such file now");
+                Assert.SkipWhen(file is null, "RocksDB has no such file now");
                 double place = (i + 1) / 3.0;
                 logBlocks.Add(StoreFile.LogBlockAt(file, place));
                 StoreFile.Harm(file, one.Damage, place);
@@ -132,7 +131,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
             return lost == 0 ? outcome : $"{outcome}; {lost} keys that neither disk has are reported";
         }
 
-        public async Task DisposeAsync()
+        public async ValueTask DisposeAsync()
         {
             await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
             _saved.Dispose();

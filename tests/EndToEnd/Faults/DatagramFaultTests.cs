@@ -3,7 +3,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Requests;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -19,10 +18,10 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
     private const int Writes = 200; // acknowledged, by each client
     private const long Noise = 1000; // datagrams of each kind
 
-    [SkippableFact]
+    [Fact]
     public async Task Datagrams_lost_doubled_reordered_and_forged_make_it_slower_never_wrong()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         using NetworkNamespace network = NetworkNamespace.Create();
         network.DropDatagrams(Lost);
         using DatagramNoise noise = await DatagramNoise.OpenAsync(network);

@@ -6,7 +6,6 @@ using Diststore.EndToEnd.Tests.Disks;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -19,7 +18,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_primary_whose_disk_is_full_gives_up_its_role_and_never_acknowledges()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");
@@ -37,7 +36,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         await SmallDisk.HoldsAsync(cluster[2].Http);
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_primary_whose_disk_is_low_steps_down_and_writes_resume()
     {
         using SmallDisk disk = SmallDisk.Mount("400m");
@@ -69,7 +68,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
             );
     }
 
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData(1)]
     [InlineData(2)]
     public async Task If_other_files_fill_the_disks_of_all_masters_reads_go_on_and_writes_resume_with_the_room(
@@ -109,7 +108,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         Assert.Equal(404, (await http.ReadStrongAsync("refused")).Status);
     }
 
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData(200)]
     [InlineData(100_000)]
     public async Task A_cache_without_a_quota_stops_at_the_reserve_and_a_flush_makes_room(int valueBytes)
@@ -137,7 +136,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         Assert.DoesNotContain(cluster.Nodes, static node => node.HasLogged("No space left"));
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task The_reserve_has_room_for_a_flush_of_long_keys()
     {
         using SmallDisk first = SmallDisk.Mount("1g");
@@ -152,10 +151,10 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         Assert.DoesNotContain(cluster.Nodes, static node => node.HasLogged("No space left"));
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_primary_whose_fsync_fails_gives_up_its_role_never_acknowledges_and_is_back_once_its_disk_is_well()
     {
-        Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
+        Needs.NothingMissing(SyscallFault.Missing);
         await using ProcessCluster cluster = await StartAsync(2, []);
         await cluster[1].Http.PutUntilDoneAsync("key", "1", cluster.Tails);
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
@@ -188,7 +187,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
     }
 
     // As on a thinly provisioned volume or with a quota, the disk reports free bytes all the time.
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData("fsync,fdatasync,pwrite64", "ENOSPC")]
     [InlineData("fsync,fdatasync,fallocate", "EDQUOT")] // a small file fits
     public async Task The_last_master_whose_disk_takes_nothing_despite_free_bytes_serves_reads_until_it_does(
@@ -196,7 +195,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         string error
     )
     {
-        Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
+        Needs.NothingMissing(SyscallFault.Missing);
         await using ProcessCluster cluster = await StartAsync(1, [], HttpCalls.ShortWait);
         HttpCalls http = cluster[1].Http;
         await http.PutUntilDoneAsync("key", "1", cluster.Tails);

@@ -1,7 +1,6 @@
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -23,7 +22,7 @@ public sealed class FalseAlarmTests(ITestOutputHelper output)
     // A suspicion from the end of a fault has changed the view after this time.
     private static readonly TimeSpan Aftermath = TimeSpan.FromSeconds(3);
 
-    [SkippableFact]
+    [Fact]
     public async Task The_view_stays_under_full_load_beside_two_busy_loops()
     {
         await using SickCluster cluster = await SickCluster.StartAsync(output);
@@ -42,7 +41,7 @@ public sealed class FalseAlarmTests(ITestOutputHelper output)
         await CheckViewStayedAsync(cluster);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(NodeRole.Primary)]
     [InlineData(NodeRole.Secondary)]
     public async Task The_view_stays_if_a_master_stalls_for_400_ms_every_5_s(NodeRole role)
@@ -59,7 +58,7 @@ public sealed class FalseAlarmTests(ITestOutputHelper output)
         await CheckViewStayedAsync(cluster);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_view_stays_if_one_percent_of_the_packets_is_lost()
     {
         await using SickCluster cluster = await SickCluster.StartAsync(output);
@@ -74,7 +73,7 @@ public sealed class FalseAlarmTests(ITestOutputHelper output)
         Assert.True(cluster[NodeRole.Primary].Network!.DroppedDatagrams() > 0, "no packet was lost");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_view_stays_and_no_master_limps_if_all_disks_are_equally_slow()
     {
         await using SickCluster cluster = await SickCluster.StartAsync(output);
@@ -87,7 +86,7 @@ public sealed class FalseAlarmTests(ITestOutputHelper output)
         await CheckViewStayedAsync(cluster);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_view_stays_if_all_disks_hang_for_4_s()
     {
         await using SickCluster cluster = await SickCluster.StartAsync(output);
@@ -99,7 +98,7 @@ public sealed class FalseAlarmTests(ITestOutputHelper output)
         await CheckViewStayedAsync(cluster);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(NodeRole.Primary)]
     [InlineData(NodeRole.Secondary)]
     public async Task The_roles_settle_without_errors_if_a_master_loses_a_tenth_of_its_packets(NodeRole role)

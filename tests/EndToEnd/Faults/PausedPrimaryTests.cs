@@ -3,7 +3,6 @@ using System.Globalization;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -14,7 +13,7 @@ public sealed class PausedPrimaryTests(ITestOutputHelper output)
     private const int Writers = 8;
     private const int Waiting = 16; // requests of each kind that wait until the node resumes
 
-    [SkippableFact]
+    [Fact]
     public async Task A_primary_paused_then_resumed_was_replaced_shows_nothing_old_and_rejoins_as_learner()
     {
         var pause = TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_PAUSE_SECONDS", 10));

@@ -3,7 +3,6 @@ using System.Security.Cryptography;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -21,10 +20,10 @@ public sealed class PowerCutTests(ITestOutputHelper output)
     private const int PaddingBytes = 1000; // so that a batch spans several blocks
     private const int CanaryBytes = 64 << 10;
 
-    [SkippableFact]
+    [Fact]
     public async Task Nothing_acknowledged_is_lost_if_all_machines_lose_their_power()
     {
-        Skip.IfNot(LoopDisk.Missing is null, LoopDisk.Missing);
+        Needs.NothingMissing(LoopDisk.Missing);
         using var directory = new TempDirectory();
         using LoopDisk first = LoopDisk.Create(directory["node-01"]);
         using LoopDisk second = LoopDisk.Create(directory["node-02"]);

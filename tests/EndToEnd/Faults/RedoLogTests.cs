@@ -20,7 +20,7 @@ public sealed class RedoLogTests : IAsyncLifetime
     private readonly List<(string Key, string Value)> _appended = []; // acknowledged
     private ProcessCluster _cluster = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={_redisPort}"] }
@@ -28,7 +28,7 @@ public sealed class RedoLogTests : IAsyncLifetime
         await _cluster[1].Http.PutUntilDoneAsync("first", "1", _cluster.Tails);
     }
 
-    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _cluster.DisposeAsync();
 
     [Fact]
     public async Task Nothing_acknowledged_is_lost_if_one_node_or_all_are_killed()

@@ -12,7 +12,7 @@ public sealed class RegistryFaultTests
 {
     private const int Keys = 50;
 
-    [SkippableFact]
+    [Fact]
     public async Task The_registry_leaves_a_node_that_becomes_the_secondary_and_so_can_drop_it_when_it_pauses()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -32,7 +32,7 @@ public sealed class RegistryFaultTests
         await third.WaitForLogAsync(", because ");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_registrys_silo_is_killed_the_pair_goes_on_and_the_registry_comes_back_elsewhere_with_its_view()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

@@ -16,10 +16,10 @@ public sealed class RelayTests
     private static readonly TimeSpan MaxRetransmissionPause = TimeSpan.FromMinutes(2); // of TCP on Linux
     private static readonly string[] Settings = [$"Redis:Port={RedisPort}"];
 
-    [SkippableFact]
+    [Fact]
     public async Task A_node_relays_while_it_is_cut_off_from_the_primary_and_is_not_ready_without_any_node()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         using Lan lan = Lan.Create(4);
         var shape = new ClusterShape
         {

@@ -15,7 +15,7 @@ public sealed class RemovedLogTests
 
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_master_without_an_older_log_never_serves_or_passes_on_an_earlier_value(bool whileRunning)

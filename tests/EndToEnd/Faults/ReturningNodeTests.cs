@@ -17,7 +17,7 @@ public sealed class ReturningNodeTests
     // The masters purge tombstones while the node is away.
     private static readonly string[] ShortRetention = ["Masters:TombstoneRetention=00:00:01"];
 
-    [SkippableFact]
+    [Fact]
     public async Task A_stale_cache_node_returns_and_no_deleted_key_comes_back()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 4 });
@@ -55,7 +55,7 @@ public sealed class ReturningNodeTests
         await CheckStayDeletedAsync(cluster, cluster.Nodes, () => Task.FromResult(true));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task An_old_master_returns_and_no_deleted_key_comes_back()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(

@@ -4,7 +4,6 @@ using System.Text.Json;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 

@@ -4,7 +4,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -49,7 +48,7 @@ internal sealed class SickCluster(ITestOutputHelper output) : IAsyncDisposable
     public static async Task<SickCluster> StartAsync(ITestOutputHelper output, params string[] settings)
     {
         string? missing = NetworkNamespace.Missing ?? SlowDisks.Missing;
-        Skip.IfNot(missing is null, missing);
+        Needs.NothingMissing(missing);
         var sick = new SickCluster(output);
         try
         {

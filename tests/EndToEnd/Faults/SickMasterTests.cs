@@ -3,7 +3,6 @@ using System.Text.RegularExpressions;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -16,7 +15,7 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
     private static readonly TimeSpan SlowSync = TimeSpan.FromMilliseconds(400);
     private static readonly TimeSpan WarningDeadline = TimeSpan.FromSeconds(30);
 
-    [SkippableFact]
+    [Fact]
     public async Task If_all_disks_hang_and_only_the_primarys_stays_so_the_secondary_takes_over()
     {
         await using SickCluster cluster = await SickCluster.StartAsync(output);
@@ -29,7 +28,7 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
         await CheckWarningAsync(cluster, "the disk of this node hangs in writes");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task If_all_disks_are_slow_and_the_primary_dies_the_secondary_takes_over()
     {
         await using SickCluster cluster = await SickCluster.StartAsync(output);
@@ -42,7 +41,7 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
         await CheckWarningAsync(cluster, "this node is down");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task If_the_primarys_disk_hangs_in_reads_the_secondary_takes_over_and_answers_them()
     {
         // The values exceed the cache and the write buffers, so the first ones are only on the disk.
@@ -63,7 +62,7 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
         await CheckWarningAsync(cluster, "the disk of this node hangs in reads");
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(NodeRole.Primary)]
     [InlineData(NodeRole.Secondary)]
     public async Task Check_names_a_master_with_a_slow_disk_and_its_advice_restores_the_rate(NodeRole role)
@@ -76,7 +75,7 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
         await FollowAdviceAsync(cluster, cluster[role], healthyRate);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(NodeRole.Primary)]
     [InlineData(NodeRole.Secondary)]
     public async Task Check_names_a_master_that_seldom_runs_and_its_advice_restores_the_rate(NodeRole role)

@@ -2,7 +2,6 @@ using System.Text.RegularExpressions;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -14,7 +13,7 @@ public sealed class WhySlowTests(ITestOutputHelper output)
 {
     private const int BusyLoopsPerProcessor = 20;
 
-    [SkippableFact]
+    [Fact]
     public async Task A_script_behind_a_gateway_is_named_and_killed_and_the_next_one_need_not_wait()
     {
         await using SickCluster cluster = await SickCluster.StartAsync(output);
@@ -22,11 +21,7 @@ public sealed class WhySlowTests(ITestOutputHelper output)
         using Wire admin = await cluster.ConnectAsync();
 
         Task<string> running = script.AskAsync($"EVAL {Wire.Quote("while true do end")} 1 secret-name");
-        await SeeAsync(
-            cluster,
-            "check",
-            @"WARNING: .*EVAL from 127\.0\.0\.1:\d+ at \S+ holds up all writes.*SCRIPT KILL"
-        );
+        await SeeAsync(cluster, "check", @"WARNING: .*EVAL holds up all writes.*SCRIPT KILL");
         await SeeAsync(cluster, "slow", @"running\t\d+\t1\t4\tEVAL\t-\t127\.0\.0\.1:\d+\t\S+\tsecret-name");
         Assert.Equal("+OK", await admin.AskAsync("SCRIPT KILL"));
 
@@ -34,14 +29,14 @@ public sealed class WhySlowTests(ITestOutputHelper output)
         await cluster.CheckClientsAsync();
         await SeeAsync(cluster, "slow", @"Z\t\d{4,}\t1\t4\tEVAL\t.*secret-name");
         string said =
-            await SeeAsync(cluster, "events", "EVAL .* has held up all writes for")
-            + await SeeAsync(cluster, "check", "EVAL .* has held up all writes for")
+            await SeeAsync(cluster, "events", @"EVAL from 127\.0\.0\.1:\d+ at \S+ has held up all writes for")
+            + await SeeAsync(cluster, "check", "EVAL has held up all writes for")
             + cluster[NodeRole.Primary].Output;
         Assert.Contains("Large writes pause for 00:00:00\n", said.ReplaceLineEndings("\n"));
         Assert.DoesNotContain("secret-name", said);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(NodeRole.Primary, "the disk of the primary")]
     [InlineData(NodeRole.Secondary, "the other master")]
     public async Task A_slow_disk_is_named(NodeRole role, string part)
@@ -53,7 +48,7 @@ public sealed class WhySlowTests(ITestOutputHelper output)
         await SeeAsync(cluster, "slow", $"The largest part is .*{part} {cluster[role].Name}");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Starved_processors_are_named()
     {
         await using SickCluster cluster = await SickCluster.StartAsync(output);

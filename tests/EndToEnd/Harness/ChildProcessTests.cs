@@ -12,7 +12,7 @@ public sealed partial class ChildProcessTests
     // Large enough for the sigaction of any system.
     private const int ActionLength = 64;
 
-    [SkippableFact]
+    [Fact]
     public async Task A_program_has_the_default_signals_where_the_tests_ignore_some()
     {
         Needs.Linux("/proc");

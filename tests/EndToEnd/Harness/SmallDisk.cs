@@ -27,7 +27,7 @@ internal sealed class SmallDisk : IDisposable
             Directory.Delete(path);
         }
 
-        Skip.IfNot(mounted, "a small file system needs root on Linux, and the right to mount");
+        Assert.SkipUnless(mounted, "a small file system needs root on Linux, and the right to mount");
         return new SmallDisk(path);
     }
 

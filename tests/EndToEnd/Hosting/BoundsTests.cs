@@ -21,7 +21,7 @@ public sealed class BoundsTests
         "Masters:MinInSync",
     ];
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task Nodes_and_gateway_serve(bool greatest)

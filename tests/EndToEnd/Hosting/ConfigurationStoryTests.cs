@@ -17,10 +17,10 @@ public sealed class ConfigurationStoryTests : IDisposable
 
     public void Dispose() => _machines.Dispose();
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task The_guide_prints_what_it_shows_although_the_primary_dies_before_the_rollback()
     {
-        Skip.If(Programs.Find("curl") is null, "curl is not installed");
+        Assert.SkipWhen(Programs.Find("curl") is null, "curl is not installed");
         await SetUpAsync();
         string page = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "docs/guides/shared-data.md"));
         string[] parts = page.Replace("127.0.0.1:8181", Gateway, StringComparison.Ordinal).Split("Roll the key back:");
@@ -93,11 +93,11 @@ public sealed class ConfigurationStoryTests : IDisposable
         static string Fill(string text) => $"for i in $(seq 1000); do echo {text} >shop/$i; done";
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task The_guide_to_Consul_prints_what_it_shows_and_nginx_follows_the_keys()
     {
         string? nginx = Array.Find(["/usr/sbin/nginx"], File.Exists);
-        Skip.If(nginx is null || Programs.Find("jq") is null, "nginx or jq is not installed");
+        Assert.SkipWhen(nginx is null || Programs.Find("jq") is null, "nginx or jq is not installed");
         await SetUpAsync();
         string folder = _machines.Path;
         await File.WriteAllTextAsync(
@@ -134,10 +134,10 @@ public sealed class ConfigurationStoryTests : IDisposable
         await (shown with { Commands = $"{setUp}{shown.Commands}answers b" }).RunAndCompareAsync(folder);
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task The_comparisons_of_the_reference_refuse_an_older_fencing_token()
     {
-        Skip.If(Programs.Find("sqlite3") is null, "sqlite3 is not installed");
+        Assert.SkipWhen(Programs.Find("sqlite3") is null, "sqlite3 is not installed");
         string page = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "docs/reference/cli.md"));
         Dictionary<string, string> blocks = Transcript
             .Blocks(page)

@@ -22,14 +22,14 @@ public sealed partial class GuideTests(GuideTests.NodePackages packages)
 
     private readonly TempDirectory _directory = new();
 
-    [SkippableFact]
+    [Fact]
     public Task Getting_started_prints_what_it_shows() => RunAsync("docs/getting-started.md");
 
     // These blocks have fixed addresses and ports, so they run on a network of their own.
-    [SkippableFact]
+    [Fact]
     public async Task The_counter_of_getting_started_survives_the_kill_of_the_primary()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         SkipWithout("curl");
         SkipWithout("redis-cli");
         using NetworkNamespace network = NetworkNamespace.Create();
@@ -56,19 +56,19 @@ public sealed partial class GuideTests(GuideTests.NodePackages packages)
         Assert.Equal(["1", "2"], shell.Output.Split('\n').Where(static line => line.Length == 1));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_guide_to_job_queues_prints_what_it_shows()
     {
         SkipWithout("sidekiq");
         string[] probe = [RedisProgramsTests.Python, "-c", "import celery, redis"];
         (int exitCode, _) = await ChildProcess.RunAsync(_directory.Path, probe);
-        Skip.If(exitCode != 0, "Celery or redis-py is not installed");
+        Assert.SkipWhen(exitCode != 0, "Celery or redis-py is not installed");
 
         await packages.LinkIntoAsync(_directory.Path);
         await RunAsync("docs/guides/job-queues.md");
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_guide_to_sessions_caches_and_locks_prints_what_it_shows()
     {
         await packages.LinkIntoAsync(_directory.Path);
@@ -108,7 +108,7 @@ public sealed partial class GuideTests(GuideTests.NodePackages packages)
     private static string Read(string path) => File.ReadAllText(Path.Combine(Programs.Root(), path));
 
     private static void SkipWithout(string program) =>
-        Skip.If(Programs.Find(program) is null, $"{program} is not installed");
+        Assert.SkipWhen(Programs.Find(program) is null, $"{program} is not installed");
 
     private static int FreePortForEachNode() => Ports.Free(Nodes, [IPAddress.Loopback])[0];
 

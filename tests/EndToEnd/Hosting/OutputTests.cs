@@ -18,14 +18,14 @@ public sealed class OutputTests
         + "dd if=/dev/zero of=stuck oflag=nonblock 2>/dev/null; exec \"$@\" >stuck 2>&1";
     private const string Full = "exec \"$@\" >/dev/full 2>&1";
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(true, Stuck)]
     [InlineData(true, Full)]
     [InlineData(false, Stuck)]
     [InlineData(false, Full)]
     public async Task A_process_whose_output_is_not_read_keeps_running_and_stops_cleanly(bool isNode, string shell)
     {
-        Skip.IfNot(File.Exists("/dev/full"), "there is no /dev/full");
+        Assert.SkipUnless(File.Exists("/dev/full"), "there is no /dev/full");
         using var directory = new TempDirectory();
         int[] ports = Ports.Free(4, [IPAddress.Loopback]);
 
@@ -86,14 +86,14 @@ public sealed class OutputTests
         Assert.Equal(0, await process.WaitForExitAsync(Deadline));
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(true, Stuck)]
     [InlineData(true, Full)]
     [InlineData(false, Stuck)]
     [InlineData(false, Full)]
     public async Task A_process_that_cannot_print_its_error_exits_nevertheless(bool isNode, string shell)
     {
-        Skip.IfNot(File.Exists("/dev/full"), "there is no /dev/full");
+        Assert.SkipUnless(File.Exists("/dev/full"), "there is no /dev/full");
         using var directory = new TempDirectory();
         IReadOnlyList<string> program = isNode ? Programs.Silo : Programs.Gateway;
         using ChildProcess process = ChildProcess.Start(

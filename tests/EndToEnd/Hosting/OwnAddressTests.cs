@@ -6,10 +6,10 @@ namespace Diststore.EndToEnd.Tests.Hosting;
 /// <summary>How <c>init</c> finds this machine's address.</summary>
 public sealed class OwnAddressTests
 {
-    [SkippableFact]
+    [Fact]
     public async Task A_machine_that_may_bind_any_address_owns_only_those_of_its_interfaces()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         using NetworkNamespace network = NetworkNamespace.Create();
         using var directory = new TempDirectory();
         const string Script =

@@ -15,10 +15,10 @@ public sealed partial class SampleTests
     // Longer than the script's own limits, because a killed script would leave its nodes running.
     private static readonly TimeSpan JobsDeadline = TimeSpan.FromMinutes(15);
 
-    [SkippableFact]
+    [Fact]
     public async Task The_feature_flags_print_what_the_readme_shows()
     {
-        Skip.IfNot(Programs.Find("curl") is not null, "curl is not installed");
+        Assert.SkipUnless(Programs.Find("curl") is not null, "curl is not installed");
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 1 });
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         using var directory = new TempDirectory();
@@ -33,10 +33,13 @@ public sealed partial class SampleTests
         Assert.Equal(output, flags.Output.TrimEnd());
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_jobs_print_what_the_readme_shows()
     {
-        Skip.If(Programs.Find("curl") is null || Programs.Find("sidekiq") is null, "curl or sidekiq is not installed");
+        Assert.SkipWhen(
+            Programs.Find("curl") is null || Programs.Find("sidekiq") is null,
+            "curl or sidekiq is not installed"
+        );
         using var directory = new TempDirectory();
         (string[] commands, string output) = Section("Jobs");
 

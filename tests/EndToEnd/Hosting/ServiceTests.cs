@@ -75,10 +75,10 @@ public sealed class ServiceTests
         await manager.ReceiveUntilAsync("READY=1\nSTATUS=Not ready: the gateway has not yet found");
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task The_boot_does_not_wait_for_a_node()
     {
-        Skip.If(Programs.Find("systemd-analyze") is null, "systemd is not installed");
+        Assert.SkipWhen(Programs.Find("systemd-analyze") is null, "systemd is not installed");
         using var units = new TempDirectory();
         string unit = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "packaging/debian/diststored.service"));
         await File.WriteAllTextAsync(units["node.service"], unit.Replace("@HARDENING@", "", StringComparison.Ordinal));

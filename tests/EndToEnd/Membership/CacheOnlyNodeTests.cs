@@ -6,7 +6,6 @@ using System.Text.Json.Nodes;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Membership;
 
@@ -26,7 +25,7 @@ public sealed class CacheOnlyNodeTests(ITestOutputHelper output)
         KilledWhileJoining,
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Thirty_nodes_come_and_go_and_neither_clients_nor_operators_are_troubled()
     {
         int[] ports = Ports.Free(2, [IPAddress.Any]);

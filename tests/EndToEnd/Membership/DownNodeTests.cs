@@ -32,7 +32,7 @@ public sealed class DownNodeTests
         Assert.Equal(3, shown.Split("\"role\":\"unknown\"").Length - 1);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_killed_node_is_reported_until_an_operator_forgets_it_and_a_stopped_one_is_not()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 4 });

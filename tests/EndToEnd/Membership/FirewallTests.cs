@@ -26,9 +26,9 @@ public sealed class FirewallTests : IAsyncLifetime
 
     private SiloProcess ThirdVoter => Voters.Except(Masters).Single();
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         if (_cluster is not null)
         {
@@ -38,7 +38,7 @@ public sealed class FirewallTests : IAsyncLifetime
         _lan?.Dispose();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Web_servers_that_reach_only_the_voters_port_remove_no_voter()
     {
         await StartAsync();
@@ -50,7 +50,7 @@ public sealed class FirewallTests : IAsyncLifetime
         await HealAndAssertUnharmedAsync(Voters);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Web_servers_that_lose_both_ports_for_a_second_remove_no_voter()
     {
         await StartAsync();
@@ -65,7 +65,7 @@ public sealed class FirewallTests : IAsyncLifetime
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_voter_that_is_cut_off_together_with_the_web_servers_removes_no_master()
     {
         await StartAsync();
@@ -77,7 +77,7 @@ public sealed class FirewallTests : IAsyncLifetime
         await HealAndAssertUnharmedAsync(Masters);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Two_voters_return_while_the_web_servers_are_cut_off()
     {
         await StartAsync();
@@ -92,7 +92,7 @@ public sealed class FirewallTests : IAsyncLifetime
         AssertNeverDead(Masters);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_restarting_voter_removes_the_web_server_that_it_cannot_reach()
     {
         await StartAsync();
@@ -106,7 +106,7 @@ public sealed class FirewallTests : IAsyncLifetime
         await HealAndAssertUnharmedAsync([.. Voters, WebServers[1]]);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_voter_that_restarts_behind_its_own_firewall_removes_no_node()
     {
         await StartAsync();
@@ -120,7 +120,7 @@ public sealed class FirewallTests : IAsyncLifetime
         await HealAndAssertUnharmedAsync([.. Masters, .. WebServers]);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("web server")]
     [InlineData("voter")]
     public async Task A_join_removes_no_node_because_one_of_the_two_is_starved(string starved)
@@ -145,7 +145,7 @@ public sealed class FirewallTests : IAsyncLifetime
         Assert.False(ThirdVoter.HasLogged(Removal), ThirdVoter.Output);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Check_names_a_web_server_that_cannot_join_because_of_the_other_one()
     {
         await StartAsync();
@@ -177,7 +177,7 @@ public sealed class FirewallTests : IAsyncLifetime
 
     private async Task StartAsync()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         _lan = Lan.Create(5);
         _cluster = await ProcessCluster.StartAsync(
             new ClusterShape

@@ -19,18 +19,19 @@ public sealed class IdentityTests : IAsyncLifetime
     );
     private SeparateVoter? _voter;
 
-    public async Task InitializeAsync() => _voter = await SeparateVoter.StartAsync(network: null, ClusterId, key: null);
+    public async ValueTask InitializeAsync() =>
+        _voter = await SeparateVoter.StartAsync(network: null, ClusterId, key: null);
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         _processes.ForEach(static process => process.Dispose());
         _voter?.Dispose();
         _directory.Dispose();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
     /// <summary>Follows the first steps of the README on two machines and then joins them.</summary>
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData(1)]
     [InlineData(2)]
     public async Task Of_two_nodes_with_data_that_are_joined_either_one_can_be_emptied(int emptied)
@@ -72,7 +73,7 @@ public sealed class IdentityTests : IAsyncLifetime
         await joined[emptied - 1].Http.PostUntilDoneAsync("after", "1", Tails);
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_lone_node_grows_into_a_cluster_with_its_data_and_an_empty_one_that_was_often_restarted_joins_it()
     {
         await RunAloneAsync(1, starts: 1, key: "kept");
@@ -103,7 +104,7 @@ public sealed class IdentityTests : IAsyncLifetime
         );
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_node_with_data_of_another_cluster_exits_with_a_sentence_and_its_data_can_be_made_the_clusters()
     {
         SiloProcess first = Node(1, joined: true);

@@ -10,7 +10,7 @@ public sealed class JoinTests
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(45);
 
-    [SkippableFact]
+    [Fact]
     public async Task Another_node_of_the_same_name_is_refused_as_long_as_the_first_one_answers()
     {
         using var elsewhere = new TempDirectory();
@@ -36,7 +36,7 @@ public sealed class JoinTests
         await RestartTests.HoldsAsync(cluster, second, ["key"]);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_copied_folder_is_refused_as_long_as_the_original_runs()
     {
         using var elsewhere = new TempDirectory();
@@ -69,10 +69,10 @@ public sealed class JoinTests
         await RestartTests.HoldsAsync(cluster, copied, ["key"]);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_node_that_once_ran_with_its_clock_in_the_future_joins_again_with_the_right_one()
     {
-        Skip.IfNot(FakeClock.Missing is null, FakeClock.Missing);
+        Needs.NothingMissing(FakeClock.Missing);
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         await cluster[1].Http.PostUntilDoneAsync("key", "1", cluster.Tails);
         const int YearsInHours = 14 * 8766;

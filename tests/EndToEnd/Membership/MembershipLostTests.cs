@@ -13,7 +13,7 @@ public sealed class MembershipLostTests
 
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(60);
 
-    [SkippableFact]
+    [Fact]
     public async Task The_silos_are_one_cluster_again_with_one_that_is_new_and_nothing_is_lost()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(

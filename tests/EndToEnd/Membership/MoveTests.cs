@@ -3,7 +3,6 @@ using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Membership;
 
@@ -16,10 +15,10 @@ public sealed class MoveTests(ITestOutputHelper output)
 
     private static readonly string[] Names = ["db.eu.example", "db.us.example", "db.asia.example"];
 
-    [SkippableFact]
+    [Fact]
     public async Task A_cluster_moves_to_names_and_other_addresses_and_no_acknowledged_write_is_lost()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         using NetworkNamespace network = NetworkNamespace.Create();
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Network = network }

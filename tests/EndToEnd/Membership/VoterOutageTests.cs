@@ -15,7 +15,7 @@ public sealed class VoterOutageTests
     // Longer than the silos' heartbeats stay valid in the membership table.
     private static readonly TimeSpan Outage = TimeSpan.FromSeconds(20);
 
-    [SkippableFact]
+    [Fact]
     public async Task Without_voters_the_pair_goes_on_and_afterwards_a_lost_master_is_replaced()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(

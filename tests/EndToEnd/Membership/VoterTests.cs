@@ -10,7 +10,7 @@ public sealed class VoterTests
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(45);
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Another_machine_takes_the_place_of_a_lost_one_by_one_command_and_no_write_fails()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

@@ -11,7 +11,7 @@ namespace Diststore.EndToEnd.Tests.Monitoring;
 [Trait("Category", "long"), Collection(nameof(DashboardTests.Machine))]
 public sealed class DashboardFlowTests(DashboardTests.Machine machine)
 {
-    [SkippableFact]
+    [Fact]
     public Task An_edit_changes_only_what_the_user_changed() =>
         RunAsync(
             The_expiry_runs_on_and_stays,
@@ -26,11 +26,11 @@ public sealed class DashboardFlowTests(DashboardTests.Machine machine)
             Any_value_can_be_read_whole_and_get_another_expiry
         );
 
-    [SkippableFact]
+    [Fact]
     public Task An_action_shows_that_it_runs_runs_once_and_reports_to_its_place() =>
         RunAsync(A_save_that_waits_says_so, A_double_click_saves_once, A_slow_delete_leaves_another_editor_alone);
 
-    [SkippableFact]
+    [Fact]
     public Task Lists_find_what_is_there() =>
         RunAsync(
             A_pattern_is_found_behind_another_database,
@@ -45,7 +45,7 @@ public sealed class DashboardFlowTests(DashboardTests.Machine machine)
 
     private Task RunAsync(params Func<Dashboard, Task>[] steps)
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         return Dashboard.RunAsync(machine.Browser, machine.Api.Url, steps);
     }
 

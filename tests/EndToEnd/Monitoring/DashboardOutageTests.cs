@@ -14,10 +14,10 @@ public sealed class DashboardOutageTests
     private ProcessCluster _cluster = null!;
     private SiloProcess _own = null!;
 
-    [SkippableFact]
+    [Fact]
     public async Task The_screen_belongs_to_the_present_state()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new() { Nodes = 3 });
         await using Browser browser = await Browser.StartAsync();
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);

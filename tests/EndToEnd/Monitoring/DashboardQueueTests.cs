@@ -15,11 +15,14 @@ namespace Diststore.EndToEnd.Tests.Monitoring;
 [Trait("Category", "nightly")]
 public sealed class DashboardQueueTests(DashboardTests.Machine machine) : IClassFixture<DashboardTests.Machine>
 {
-    [SkippableFact]
+    [Fact]
     public async Task The_next_job_of_the_longest_busy_queue_is_three_clicks_away()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
-        Skip.If(Programs.Find("sidekiq") is null || Programs.Find("npm") is null, "sidekiq or npm is not installed");
+        Needs.NothingMissing(Browser.Missing);
+        Assert.SkipWhen(
+            Programs.Find("sidekiq") is null || Programs.Find("npm") is null,
+            "sidekiq or npm is not installed"
+        );
         using var directory = new TempDirectory();
         string scripts = directory["scripts"];
         await Folder.CopyAsync(Path.Combine(Programs.Root(), "tests/EndToEnd/Redis/Scripts"), scripts);

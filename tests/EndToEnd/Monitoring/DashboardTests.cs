@@ -17,10 +17,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
 {
     private static readonly string[] Views = ["", "hot", "keys", "keys?new", "events", "operate"];
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_new_key_appears_in_the_list_and_among_the_live_changes()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         IPage page = await machine.OpenAsync("keys?prefix=new%2F");
         await page.GetByText("No key begins with new/").WaitForAsync();
         await page.GetByLabel("Live changes").CheckAsync();
@@ -40,10 +40,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task The_overview_can_be_left_and_the_editor_keeps_mixed_line_ends()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         await machine.Api.PutUntilDoneAsync("mixed", "one\r\ntwo\nthree\r\nfour\rfive", machine.Cluster.Tails);
         IPage page = await machine.OpenAsync("");
         var errors = new ConcurrentQueue<string>();
@@ -62,12 +62,12 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableTheory, Trait("Category", "long")]
+    [Theory, Trait("Category", "long")]
     [InlineData("image/svg+xml", null)]
     [InlineData("image/PNG; a=b, image/svg+xml", "image/png")] // a browser takes the last type of a list
     public async Task The_address_of_a_preview_never_runs_a_script(string type, string? previewType)
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         using var svg = new ByteArrayContent(
             "<svg xmlns='http://www.w3.org/2000/svg' width='7' height='7'><script>alert(1)</script></svg>"u8.ToArray()
         );
@@ -91,10 +91,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_hash_is_found_by_its_database_and_folder_and_cannot_be_edited()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
         await wire.SendAsync("SELECT 7", "HSET user:1 name \u00c3\u009cmit", "EXPIRE user:1 9000");
 
@@ -109,10 +109,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_long_list_is_shown_with_its_length_and_in_pages()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
         await wire.AskAsync($"RPUSH jobs {string.Join(' ', Enumerable.Range(0, 2000).Select(static i => $"job-{i}"))}");
 
@@ -142,10 +142,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_token_is_not_called_invalid_while_its_request_waits()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         IPage page = await machine.OpenAsync("");
         await page.RouteAsync("**/v1/**", static route =>
             route.Request.Headers.GetValueOrDefault("authorization") == "Bearer valid"
@@ -172,10 +172,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task The_first_screen_has_the_state_the_rates_the_nodes_and_the_last_backup()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
         using GatewayProcess gateway = await machine.Cluster.StartGatewayAsync();
         IPage page = await machine.OpenAsync("");
@@ -206,10 +206,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         Assert.Equal(0, await gateway.Process.WaitForExitAsync(Eventually.Timeout));
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Any_finding_of_the_server_is_shown_and_ends_the_green_state()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         IPage page = await machine.OpenAsync("");
         await page.GetByRole(AriaRole.Heading, new() { Name = "Every write is on two nodes" }).WaitForAsync();
         JsonNode cluster = JsonNode.Parse(
@@ -227,10 +227,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Operate_shows_settings_and_tokens_and_does_not_poll_them()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         IPage page = await machine.OpenAsync("operate");
         await page.GetByRole(AriaRole.Cell, new() { Name = "Data:MaxBytes" }).WaitForAsync();
         const string Body = """{"settings":[],"tokens":[{"name":"shop","role":"write","id":"1f","prefix":"s/"}]}""";
@@ -252,10 +252,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_leaderboard_is_not_called_a_queue()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
         await wire.AskAsync($"ZADD scores {string.Join(' ', Enumerable.Range(0, 2000).Select(i => $"{i} user-{i}"))}");
 
@@ -267,10 +267,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Of_two_tabs_that_edit_a_key_the_second_is_told()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         await machine.Api.PutUntilDoneAsync("shared", "old", machine.Cluster.Tails);
         IPage[] tabs = [await machine.OpenAsync("keys?key=shared"), await machine.OpenAsync("keys?key=shared")];
         foreach (IPage tab in tabs)
@@ -301,10 +301,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         async Task<string> ReadAsync() => (await machine.Api.ReadStrongAsync("shared")).Text;
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Every_view_can_be_used_with_a_screen_reader()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         await machine.Api.PutUntilDoneAsync("read", "1", machine.Cluster.Tails);
         Assert.Equal(200, (await machine.Api.GetAsync("read")).Status);
         IPage page = await machine.OpenAsync("");
@@ -331,10 +331,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_hot_key_is_on_the_page()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         IPage page = await machine.OpenAsync("hot");
         await machine.Api.PutUntilDoneAsync("loud", "1", machine.Cluster.Tails);
         ILocator key = page.GetByRole(AriaRole.Link, new() { Name = "loud", Exact = true });
@@ -353,11 +353,11 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_slow_disk_is_named_by_the_page()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
-        Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
+        Needs.NothingMissing(Browser.Missing);
+        Needs.NothingMissing(SyscallFault.Missing);
         ClusterView view = await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
         SiloProcess master = machine.Cluster[view.Secondary!];
         using SyscallFault slow = await SyscallFault.DelayAsync(
@@ -375,11 +375,11 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await page.CloseAsync();
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task The_page_shows_how_far_a_long_sync_is()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
-        Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
+        Needs.NothingMissing(Browser.Missing);
+        Needs.NothingMissing(SyscallFault.Missing);
         ClusterView view = await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
         SiloProcess primary = machine.Cluster[view.Primary!];
         SiloProcess secondary = machine.Cluster[view.Secondary!];
@@ -407,10 +407,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         await secondary.WaitUntilReadyAsync();
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task The_page_of_a_lost_primary_says_so_and_that_of_another_node_shows_the_failover()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         ClusterView before = await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
         SiloProcess primary = machine.Cluster[before.Primary!];
         IPage lost = await machine.OpenAsync("", primary);
@@ -455,7 +455,7 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         internal HttpCalls Api => Cluster.Running.Last().Http;
 
         /// <inheritdoc/>
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             if (Browser.Missing is null)
             {
@@ -467,7 +467,7 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         }
 
         /// <inheritdoc/>
-        public async Task DisposeAsync()
+        public async ValueTask DisposeAsync()
         {
             await (_browser?.DisposeAsync() ?? ValueTask.CompletedTask);
             await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);

@@ -10,10 +10,10 @@ public sealed class DashboardTokenTests(DashboardTests.Machine machine)
 {
     private HttpCalls _api = null!;
 
-    [SkippableFact]
+    [Fact]
     public async Task The_screen_belongs_to_the_present_token()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         using var directory = new TempDirectory();
         await File.WriteAllLinesAsync(directory["tokens"], AccessMatrix.FileLines);
         string[] settings = ["Security:Tokens=the-token-of-root", $"Security:TokensFile={directory["tokens"]}"];

@@ -7,7 +7,7 @@ namespace Diststore.EndToEnd.Tests.Monitoring;
 /// <summary>The events that a cluster of processes shows.</summary>
 public sealed class EventsTests
 {
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Events_tell_why_and_outlive_a_restart_of_every_node()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -59,7 +59,7 @@ public sealed class EventsTests
         }
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Every_node_lists_a_gateway_and_only_a_silent_one_is_lost()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

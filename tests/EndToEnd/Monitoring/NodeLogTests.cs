@@ -10,7 +10,7 @@ public sealed class NodeLogTests
     // A busy machine causes some warnings. A category that logs each failed call or probe causes hundreds.
     private const int MaxLibraryLines = 60;
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Killed_and_paused_nodes_are_reported_without_a_flood_from_Orleans()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

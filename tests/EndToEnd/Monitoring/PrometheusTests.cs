@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Text.RegularExpressions;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Monitoring;
 
@@ -64,12 +63,12 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         _directory.Dispose();
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("check", "alerts.yaml")]
     [InlineData("test", "alerts.test.yaml")]
     public async Task The_rules_pass_the_checks_of_promtool(string command, string file)
     {
-        Skip.IfNot(PrometheusServer.Missing is null, PrometheusServer.Missing);
+        Needs.NothingMissing(PrometheusServer.Missing);
         string path = Path.Combine(MonitoringFiles.Folder, "prometheus", file);
         using ChildProcess process = ChildProcess.Start(
             _directory.Path,
@@ -79,11 +78,11 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         Assert.True(await process.WaitForExitAsync(Eventually.Timeout) == 0, process.Output);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Every_alert_fires_and_resolves_and_every_query_of_the_dashboard_returns_data()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
-        Skip.IfNot(PrometheusServer.Missing is null, PrometheusServer.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
+        Needs.NothingMissing(PrometheusServer.Missing);
         using SmallDisk disk = SmallDisk.Mount($"{DiskBytes}");
         using Lan lan = Lan.Create(4); // the fourth machine is for the gateway and Prometheus
         NetworkNamespace monitor = lan.Machines[3];

@@ -14,7 +14,7 @@ public sealed class StatsTests
     /// The key of rank n gets 1/n of the reads of the first one, in a random order at all nodes and the gateway. One
     /// node gets additional writes.
     /// </summary>
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_hot_key_is_found_at_any_node_and_at_a_gateway()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 4 });

@@ -7,7 +7,7 @@ namespace Diststore.EndToEnd.Tests.Monitoring;
 /// <summary>Traces of requests, as a receiver gets them by OTLP.</summary>
 public sealed class TraceTests
 {
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_put_and_a_cold_get_show_each_step_at_each_node()
     {
         await using var receiver = new TraceReceiver();

@@ -4,7 +4,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Playwright;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Monitoring;
 
@@ -27,20 +26,20 @@ public sealed class TroubleTests(ITestOutputHelper output) : IAsyncLifetime
     private IPage _page = null!;
     private volatile bool _isWorkerRunning = true;
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _prometheus?.Dispose();
         await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
         _directory.Dispose();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task All_tools_agree_with_what_has_happened()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
-        Skip.IfNot(PrometheusServer.Missing is null, PrometheusServer.Missing);
+        Needs.NothingMissing(Browser.Missing);
+        Needs.NothingMissing(PrometheusServer.Missing);
         _cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={_redisPorts[0]}", $"Data:MaxBytes={20 * MiB}"] }
         );

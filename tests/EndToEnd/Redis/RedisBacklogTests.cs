@@ -4,7 +4,6 @@ using System.Text.RegularExpressions;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Redis;
 
@@ -35,22 +34,22 @@ public sealed partial class RedisBacklogTests(RedisProgramsTests.Servers servers
         "SIZE due, then 0; SIZE moved; 1 popped"
     );
 
-    [SkippableFact]
+    [Fact]
     public Task BullMQ_removes_completed_jobs_and_fails_none() =>
         CompareBullMQAsync("completed", "SIZE completed, then 100; 0 failed; 0 old jobs stored");
 
-    [SkippableFact]
+    [Fact]
     public Task BullMQ_drains_a_queue() =>
         CompareBullMQAsync("waiting", "SIZE waiting, then 0; 0 failed; 0 old jobs stored");
 
-    [SkippableFact]
+    [Fact]
     public async Task Laravel_moves_all_due_jobs()
     {
         await SkipWithoutLaravelAsync();
         await CompareAsync(DueJobs);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task RQ_empties_a_queue()
     {
         await SkipWithoutAsync(Python, "-c", "import rq");
@@ -59,7 +58,7 @@ public sealed partial class RedisBacklogTests(RedisProgramsTests.Servers servers
         );
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Django_reads_and_deletes_all_keys()
     {
         string[] python = ["env", $"PYTHONPATH={Environment.GetEnvironmentVariable("DISTSTORE_DJANGO_REDIS")}", Python];
@@ -74,10 +73,10 @@ public sealed partial class RedisBacklogTests(RedisProgramsTests.Servers servers
     }
 
     // Of all backlogs, that of Laravel has the largest batch and the largest reply.
-    [SkippableFact]
+    [Fact]
     public async Task A_large_command_causes_no_failover_on_a_gigabit_link()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         await SkipWithoutLaravelAsync();
         var server = new IPEndPoint(IPAddress.Loopback, 6379); // inside the machine of the node
         using Lan lan = Lan.Create(3);
@@ -179,7 +178,7 @@ public sealed partial class RedisBacklogTests(RedisProgramsTests.Servers servers
 
     private async Task SkipWithoutAsync(params string[] probe)
     {
-        Skip.If(Programs.Find("sidekiq") is null, "sidekiq is not installed");
+        Assert.SkipWhen(Programs.Find("sidekiq") is null, "sidekiq is not installed");
         await servers.SkipWithoutAsync(probe);
     }
 

@@ -3,7 +3,6 @@ using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Redis;
 

@@ -5,7 +5,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Redis;
 
@@ -44,12 +43,12 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         "connection lost",
     ];
 
-    [SkippableFact]
+    [Fact]
     public async Task Counters_locks_and_transactions_are_linearizable_while_primaries_are_killed_and_paused()
     {
         using var directory = new TempDirectory();
         string? missing = await RedisLoadClient.FindMissingAsync(directory.Path);
-        Skip.If(missing is not null, $"{missing} is not installed");
+        Assert.SkipWhen(missing is not null, $"{missing} is not installed");
         IPAddress[] addresses = [.. Nodes, IPAddress.Loopback];
         int[] ports = Ports.Free(2, addresses);
         string[] settings = [$"Redis:Port={ports[0]}", $"Redis:LocalCachePort={ports[1]}"];

@@ -2,7 +2,6 @@ using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Redis;
 
@@ -17,12 +16,15 @@ public sealed class RedisMonitoringTests(ITestOutputHelper log) : IDisposable
 
     public void Dispose() => _directory.Dispose();
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task The_exporter_and_the_command_line_report_true_figures(bool throughGateway)
     {
-        Skip.If(Programs.Find(Exporter) is null || Programs.Find("redis-cli") is null, "a program is not installed");
+        Assert.SkipWhen(
+            Programs.Find(Exporter) is null || Programs.Find("redis-cli") is null,
+            "a program is not installed"
+        );
         int[] ports = Ports.Free(3, [IPAddress.Any]);
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={ports[0]}", "Data:MaxBytes=104857600"] }

@@ -4,7 +4,6 @@ using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Redis;
 
@@ -28,7 +27,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     // Some programs send tens of thousands of writes.
     private static readonly TimeSpan ProgramDeadline = TimeSpan.FromMinutes(5);
 
-    [SkippableTheory, Trait("Category", "long")]
+    [Theory, Trait("Category", "long")]
     [InlineData("node-redis.js", "conflict: \"WatchError\"\ntransaction: [12,\"12\"]")]
     [InlineData("ioredis.js", "conflict: null\ntransaction: [[null,3],[null,\"ab\"]]")]
     [InlineData("connect-redis.js", "ann /cart: 2\nstored: [1,2]")]
@@ -45,7 +44,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         await CompareAsync(["node", script], servers.Node, expected);
     }
 
-    [SkippableTheory, Trait("Category", "long")]
+    [Theory, Trait("Category", "long")]
     [InlineData("redis-py.py", "redis", "transaction: [True, b'22'] after reading [10, 11]")]
     [InlineData(
         "redis-py-lock.py",
@@ -69,7 +68,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         await CompareAsync([Python, script], servers.Node, expected);
     }
 
-    [SkippableTheory, Trait("Category", "long")]
+    [Theory, Trait("Category", "long")]
     [InlineData("sessions.php", "", "old id: 0\nnew id: {\"cart\":[\"tea\",\"milk\"]}\ndestroyed: 0")]
     [InlineData(
         "session-lock.php",
@@ -107,7 +106,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         await CompareAsync(["php", script], servers.Node, expected);
     }
 
-    [SkippableTheory, Trait("Category", "long")]
+    [Theory, Trait("Category", "long")]
     [InlineData(
         "cache",
         "binary: True Hash \nempty: 0 True\nsliding: True grüße\ncache11: absexp=-1 data=grüße sldexp=18000000000\nremoved: True"
@@ -129,7 +128,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     public Task A_program_for_ASP_NET_prints_the_same(string scenario, string expected) =>
         CompareAspNetAsync(11, scenario, expected);
 
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData(
         "cache",
         "binary: True Hash \nempty: 0 True\nsliding: True grüße\ncache8: absexp=-1 data=grüße sldexp=18000000000\nremoved: True"
@@ -140,7 +139,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     public Task A_program_with_the_cache_of_ASP_NET_8_prints_the_same(string scenario, string expected) =>
         CompareAspNetAsync(8, scenario, expected);
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task Sidekiq_prints_the_same()
     {
         await servers.SkipWithoutAsync("sidekiq", "--version");
@@ -151,14 +150,14 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         );
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_program_for_Ruby_prints_the_same()
     {
         await servers.SkipWithoutAsync("ruby", "-e", "require 'redis'");
         await CompareAsync(["ruby", "redis-rb.rb"], servers.Node, "conflict: nil\ntransaction: [3, \"ab\"]");
     }
 
-    [SkippableTheory, Trait("Category", "long")]
+    [Theory, Trait("Category", "long")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task The_command_line_of_Redis_prints_the_same(bool throughGateway)
@@ -171,14 +170,14 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         );
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task The_benchmark_of_Redis_runs_its_default_list()
     {
         await servers.SkipWithoutAsync("redis-benchmark", "--version");
         await CompareAsync(["sh", "redis-benchmark.sh"], servers.Node, "\"MSET (10 keys)\"\n1000\n1000\n1\n0");
     }
 
-    [SkippableTheory, Trait("Category", "long")]
+    [Theory, Trait("Category", "long")]
     [InlineData("", false)]
     [InlineData(",protocol=resp2", false)]
     [InlineData(",protocol=resp3", false)]
@@ -312,7 +311,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     /// <summary>
     /// A Redis, and three nodes with a gateway. All tests share them, so each program has its own keys.
     /// </summary>
-    public sealed class Servers : IAsyncLifetime, IDisposable
+    public sealed class Servers : IAsyncLifetime
     {
         private static readonly TimeSpan InstallDeadline = TimeSpan.FromMinutes(3);
 
@@ -347,15 +346,15 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         /// <summary>Skips the test if Redis is missing, or if a command fails.</summary>
         internal async Task SkipWithoutAsync(params string[] probe)
         {
-            Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
-            Skip.IfNot(
+            Needs.NothingMissing(RealRedis.Missing);
+            Assert.SkipUnless(
                 (await ChildProcess.RunAsync(Scripts, probe)).ExitCode == 0,
                 $"a program or library is not installed: {string.Join(' ', probe)}"
             );
         }
 
         /// <inheritdoc/>
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             if (RealRedis.Missing is not null)
             {
@@ -379,16 +378,11 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         }
 
         /// <inheritdoc/>
-        public async Task DisposeAsync()
+        public async ValueTask DisposeAsync()
         {
             _gateway?.Dispose();
             await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
             await NodePackages; // otherwise npm could write into the directory while it is deleted
-        }
-
-        /// <inheritdoc/>
-        public void Dispose()
-        {
             _redis?.Dispose();
             _directory.Dispose();
         }

@@ -5,7 +5,6 @@ using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Redis;
 
@@ -25,7 +24,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
 
     private IPEndPoint[] Everywhere => [.. Cluster.Nodes.Select(At), servers.Gateway];
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task SignalR_FusionCache_and_data_protection_do_the_same_as_with_Redis_also_after_kills()
     {
         (SiloProcess primary, SiloProcess secondary, SiloProcess third) = await RolesAsync();
@@ -54,7 +53,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     }
 
     /// <summary><c>DISTSTORE_MESSAGES</c> sets the least number of acknowledged messages.</summary>
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Messages_arrive_in_order_and_once_or_the_subscriber_is_disconnected()
     {
         await RolesAsync();
@@ -86,7 +85,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     /// Both libraries read at a node and at the gateway. Only the gateway keeps its connections during the restore.
     /// <c>DISTSTORE_REDIS_PY</c> can name a folder with redis-py 5.1 or later.
     /// </summary>
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task No_read_from_the_near_cache_of_redis_py_or_node_redis_is_older_than_the_bound()
     {
         (SiloProcess primary, SiloProcess secondary, SiloProcess own) = await RolesAsync();
@@ -96,11 +95,11 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
             $"PYTHONPATH={Environment.GetEnvironmentVariable("DISTSTORE_REDIS_PY")}",
             RedisProgramsTests.Python,
         ];
-        Skip.IfNot(
+        Assert.SkipUnless(
             (await ChildProcess.RunAsync(servers.Scripts, [.. python, "-c", "import redis.cache"])).ExitCode == 0,
             "redis-py 5.1 is not installed"
         );
-        Skip.IfNot((await servers.NodePackages).ExitCode == 0, "node-redis is not installed");
+        Assert.SkipUnless((await servers.NodePackages).ExitCode == 0, "node-redis is not installed");
         await AskAsync(secondary, $"MSET {string.Join(' ', Keys.Select(static key => $"{key} 0"))}");
         string backup = Path.Combine(servers.Scripts, "backup");
         await File.WriteAllBytesAsync(
@@ -231,7 +230,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     // Also waits until the gateway works.
     private async Task<(SiloProcess Primary, SiloProcess Secondary, SiloProcess Third)> RolesAsync()
     {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+        Needs.NothingMissing(RealRedis.Missing);
         await RedisPeers.AskAsync(servers.Gateway, "SET first 1");
         ClusterView view = await Cluster.WaitForTwoMastersAsync(Cluster[1], Eventually.Timeout);
         return (

@@ -2,7 +2,6 @@ using System.Globalization;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Redis;
 
@@ -25,11 +24,14 @@ public sealed class RedisSentinelTests(ITestOutputHelper output) : IDisposable
 
     public void Dispose() => _directory.Dispose();
 
-    [SkippableFact]
+    [Fact]
     public async Task Five_libraries_go_on_after_a_kill_a_pause_and_cut_links()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
-        Skip.If(Programs.Find("npm") is null || Programs.Find("sidekiq") is null, "npm or Sidekiq is not installed");
+        Needs.NothingMissing(NetworkNamespace.Missing);
+        Assert.SkipWhen(
+            Programs.Find("npm") is null || Programs.Find("sidekiq") is null,
+            "npm or Sidekiq is not installed"
+        );
         await Folder.CopyAsync(Path.Combine(Programs.Root(), "tests/EndToEnd/Redis/Scripts"), Scripts);
         (int exitCode, string installed) = await ChildProcess.RunAsync(
             Scripts,

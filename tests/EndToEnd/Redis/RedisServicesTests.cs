@@ -23,10 +23,10 @@ public sealed class RedisServicesTests : IDisposable
 
     public void Dispose() => _directory.Dispose();
 
-    [SkippableFact]
+    [Fact]
     public async Task Traefik_sees_new_and_deleted_routes_also_after_a_failover()
     {
-        Skip.If(Programs.Find("traefik") is null, "traefik is not installed (conda-forge has it)");
+        Assert.SkipWhen(Programs.Find("traefik") is null, "traefik is not installed (conda-forge has it)");
         await using ProcessCluster cluster = await StartClusterAsync();
         (SiloProcess primary, SiloProcess node) = await ElectAsync(cluster);
         var server = new IPEndPoint(node.Address, RedisPort);
@@ -86,10 +86,10 @@ public sealed class RedisServicesTests : IDisposable
         static string KeyOf(string route) => $"traefik/http/routers/{route}";
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Rspamd_expires_its_tokens_beyond_the_first_page_of_its_scan()
     {
-        Skip.If(Programs.Find("rspamd") is null, "rspamd is not installed (Debian: apt-get install rspamd)");
+        Assert.SkipWhen(Programs.Find("rspamd") is null, "rspamd is not installed (Debian: apt-get install rspamd)");
         await using ProcessCluster cluster = await StartClusterAsync();
         (_, SiloProcess node) = await ElectAsync(cluster);
         var server = new IPEndPoint(node.Address, RedisPort);

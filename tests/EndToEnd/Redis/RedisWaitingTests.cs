@@ -3,7 +3,6 @@ using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Redis;
 
@@ -24,14 +23,14 @@ public sealed class RedisWaitingTests(ITestOutputHelper output) : IAsyncLifetime
     private readonly List<IDisposable> _owned = [];
     private ProcessCluster _cluster = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         string[] settings = [$"Redis:Port={_port}", $"Limits:MaxClientMemory={ClientMemoryMiB} MiB"];
         _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = settings });
         await _cluster[1].Http.PutUntilDoneAsync("first", "1", _cluster.Tails);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _owned.ForEach(static each => each.Dispose());
         await _cluster.DisposeAsync();

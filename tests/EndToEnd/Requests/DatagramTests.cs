@@ -24,10 +24,10 @@ public sealed class DatagramTests
         await LocalOnlyIsFoundAsync(cluster);
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task With_every_datagram_lost_everything_works()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         using NetworkNamespace network = NetworkNamespace.Create();
         network.DropDatagrams();
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Globalization;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Requests;
 
@@ -18,10 +17,10 @@ public sealed class FreshnessTests(ITestOutputHelper output)
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of LocalCache:MaxStaleness
     private static readonly TimeSpan Fresh = TimeSpan.FromMilliseconds(10);
 
-    [SkippableFact]
+    [Fact]
     public async Task No_read_is_older_than_the_bound_also_with_every_datagram_lost()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         using NetworkNamespace network = NetworkNamespace.Create();
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = Nodes, Network = network }

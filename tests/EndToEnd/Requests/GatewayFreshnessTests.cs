@@ -5,7 +5,6 @@ using System.Text.RegularExpressions;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Requests;
 
@@ -24,7 +23,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
     private readonly NumberedKey _key = new();
     private readonly List<(int Number, long BegunAt, string? Node)> _reads = [];
 
-    [SkippableFact]
+    [Fact]
     public async Task No_read_is_older_than_the_bound()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -49,10 +48,10 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
     /// <summary>
     /// With a delay of 400 ms, invalidations arrive before cached entries are too old. With 1.5 s they never do.
     /// </summary>
-    [SkippableFact]
+    [Fact]
     public async Task When_every_message_to_it_is_late()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         using Lan lan = Lan.Create(4);
         NetworkNamespace machine = lan.Machines[3];
         List<DelayedRelay> relays = [];

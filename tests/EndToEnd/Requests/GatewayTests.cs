@@ -17,7 +17,7 @@ public sealed class GatewayTests
     /// after the cluster has declared the node dead. Health checks of the others measure how slow the machine is, and
     /// the limit allows for it.
     /// </summary>
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Calls_to_a_killed_node_end_when_it_is_declared_dead()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

@@ -6,7 +6,7 @@ namespace Diststore.EndToEnd.Tests.Requests;
 /// <summary>Runs each verb at every node and at a gateway.</summary>
 public sealed class VerbTests
 {
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_verb_does_the_same_wherever_it_is_asked_for()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

@@ -44,7 +44,7 @@ public sealed class WireTests
         ("POST", "/health", 404),
     ];
 
-    [SkippableFact]
+    [Fact]
     public async Task Keys_and_errors_are_the_same_by_a_node_and_by_the_gateway()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });

@@ -7,7 +7,6 @@ using Diststore.Server.Connections.Tls;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Runbooks;
 
@@ -40,9 +39,9 @@ public sealed class ProxyCrowdTests(ITestOutputHelper output) : IAsyncLifetime
 
     private int HealthPort => _ports[2];
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         output.WriteLine(_proxy?.Tail() ?? "HAProxy has not started");
         _gateways.ForEach(gateway => output.WriteLine(gateway.Process.Tail()));
@@ -54,7 +53,7 @@ public sealed class ProxyCrowdTests(ITestOutputHelper output) : IAsyncLifetime
         await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Pools_that_authenticate_at_their_first_use_cut_no_client()
     {
         await StartAsync();
@@ -69,7 +68,7 @@ public sealed class ProxyCrowdTests(ITestOutputHelper output) : IAsyncLifetime
         Assert.DoesNotContain("is DOWN", _proxy.Output, StringComparison.Ordinal);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task The_clients_of_a_killed_gateway_all_move_to_the_other_at_their_first_attempt()
     {
         await StartAsync();
@@ -91,7 +90,7 @@ public sealed class ProxyCrowdTests(ITestOutputHelper output) : IAsyncLifetime
 
     private async Task StartAsync()
     {
-        Skip.If(Programs.Find("haproxy") is null, "haproxy is not installed");
+        Assert.SkipWhen(Programs.Find("haproxy") is null, "haproxy is not installed");
         TempDirectory directory = Own(new TempDirectory());
         CertificateFolder certificates = Own(new CertificateFolder(Own(CertificateFolder.NewAuthority())));
         _cluster = await ProcessCluster.StartAsync(

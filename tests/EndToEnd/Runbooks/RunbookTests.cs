@@ -59,24 +59,24 @@ public sealed partial class RunbookTests
         Assert.Equal(parts.Order(StringComparer.Ordinal), written.Order(StringComparer.Ordinal));
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public Task Every_command_works_as_written() => RunAsync(Lifetime);
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public Task A_single_node_with_data_grows_while_a_client_counts() => RunAsync(Growth);
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public Task Restarts_and_backups_work_while_TLS_is_turned_on_by_hand() => RunAsync([TlsByHand]);
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "nightly")]
     public Task The_traffic_between_the_machines_shows_no_key_name_value_or_token()
     {
-        Skip.If(Programs.Find("tcpdump") is null, "tcpdump is not installed");
-        Skip.If(Programs.Find("socat") is null, "socat is not installed");
+        Assert.SkipWhen(Programs.Find("tcpdump") is null, "tcpdump is not installed");
+        Assert.SkipWhen(Programs.Find("socat") is null, "socat is not installed");
         return RunAsync(["first-cluster"], "captured");
     }
 
-    [SkippableTheory, Trait("Category", "nightly")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData("at-once")]
     [InlineData("reversed")]
     public Task Machines_join_from_printed_files_in_any_order(string order) => RunAsync([Unattended], order);
@@ -84,10 +84,10 @@ public sealed partial class RunbookTests
     // Runs parts on empty machines.
     private static async Task RunAsync(string[] parts, string order = "as-written")
     {
-        Skip.If(NetworkNamespace.Missing is not null, NetworkNamespace.Missing);
-        Skip.If(Programs.Find("dpkg-deb") is null, "the runbooks are for Debian");
-        Skip.If(Programs.Find("redis-server") is null, "redis-server is not installed");
-        Skip.If(Programs.Find("haproxy") is null, "haproxy is not installed");
+        Needs.NothingMissing(NetworkNamespace.Missing);
+        Assert.SkipWhen(Programs.Find("dpkg-deb") is null, "the runbooks are for Debian");
+        Assert.SkipWhen(Programs.Find("redis-server") is null, "redis-server is not installed");
+        Assert.SkipWhen(Programs.Find("haproxy") is null, "haproxy is not installed");
         using var directory = new TempDirectory();
         string steps = Directory.CreateDirectory(Path.Combine(directory.Path, "steps")).FullName;
         var shown = new List<(string Step, Block Block)>();

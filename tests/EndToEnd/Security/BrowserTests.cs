@@ -27,14 +27,14 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
 
     // Browsers say where a request comes from (Sec-Fetch-Site) only to loopback addresses and over HTTPS. With other
     // servers, a page can tell from a frame whether a key exists.
-    [SkippableTheory]
+    [Theory]
     [InlineData("http://127.1.2.1:PAGES/", "http://127.1.2.1:NODE", true)]
     [InlineData("http://evil.test:PAGES/", "http://127.1.2.1:NODE", true)]
     [InlineData("http://evil.test:PAGES/", "http://node.test:NODE", false)]
     [InlineData("http://evil.test:NODE/", "", true)] // its name resolves to the node's address now
     public async Task A_page_of_another_origin_reads_and_changes_nothing(string url, string api, bool frames)
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         Attack attack = await AttackAsync(url, api, frames, [.. Values.Select(static value => value.Key), "victim"]);
         Assert.Equal("", string.Join(", ", attack.Revealing));
         Assert.Equal(["error", "error"], attack.Events);
@@ -43,10 +43,10 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
     }
 
     // Without this test, the one above could pass because its scripts fail.
-    [SkippableFact]
+    [Fact]
     public async Task A_page_of_the_nodes_own_origin_reads_and_changes_all()
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         Attack attack = await AttackAsync(
             "http://127.1.2.1:NODE/health/live",
             "",
@@ -59,7 +59,7 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
         Assert.False(attack.IsVictimAlive);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("text/html", "<script>" + MarkPage + "</script>")]
     [InlineData("image/svg+xml", "<svg xmlns='http://www.w3.org/2000/svg'><script>" + MarkPage + "</script></svg>")]
     [InlineData(
@@ -68,7 +68,7 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
     )]
     public async Task A_stored_page_runs_no_script_and_has_no_origin(string mediaType, string value)
     {
-        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Needs.NothingMissing(Browser.Missing);
         await machine.StoreAsync("opened", mediaType, value);
         string url = machine.Resolve("http://127.1.2.1:NODE/v1/kv/opened");
         IPage page = await machine.Browser.OpenAsync(url);
@@ -175,7 +175,7 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
         internal Browser Browser => _browser!;
 
         /// <inheritdoc/>
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             if (Browser.Missing is not null)
             {
@@ -201,7 +201,7 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
         }
 
         /// <inheritdoc/>
-        public async Task DisposeAsync()
+        public async ValueTask DisposeAsync()
         {
             foreach (IAsyncDisposable? part in new IAsyncDisposable?[] { _browser, _pages, _cluster })
             {

@@ -13,12 +13,12 @@ public sealed class CaptureTests : IDisposable
     /// <inheritdoc/>
     public void Dispose() => _directory.Dispose();
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task With_a_key_alone_connections_and_datagrams_show_no_entry_and_clocks_do_not_matter()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
-        Skip.IfNot(FakeClock.Missing is null, FakeClock.Missing);
-        Skip.If(Programs.Find("tcpdump") is null, "tcpdump is not installed (Debian: apt-get install tcpdump)");
+        Needs.NothingMissing(NetworkNamespace.Missing);
+        Needs.NothingMissing(FakeClock.Missing);
+        Assert.SkipWhen(Programs.Find("tcpdump") is null, "tcpdump is not installed (Debian: apt-get install tcpdump)");
         using NetworkNamespace network = NetworkNamespace.Create();
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape

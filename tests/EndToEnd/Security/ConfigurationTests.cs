@@ -3,7 +3,6 @@ using System.Net;
 using System.Security.Cryptography;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Security;
 
@@ -19,9 +18,9 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
     private ProcessCluster _cluster = null!;
     private Lan? _lan;
 
-    public Task InitializeAsync() => File.WriteAllTextAsync(_folder["token"], Admin);
+    public async ValueTask InitializeAsync() => await File.WriteAllTextAsync(_folder["token"], Admin);
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await (_cluster?.DisposeAsync() ?? default);
         _lan?.Dispose();
@@ -167,11 +166,11 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
         Assert.Equal(503, (await gateway.Http.ReadStrongAsync("secret")).Status);
     }
 
-    [SkippableFact]
+    [Fact]
     [Trait("Category", "nightly")]
     public async Task A_revocation_names_a_node_that_is_cut_off_and_holds_there_after_the_partition_and_a_restart()
     {
-        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Needs.NothingMissing(NetworkNamespace.Missing);
         _lan = Lan.Create(3);
         _cluster = await ProcessCluster.StartAsync(
             new ClusterShape
@@ -205,11 +204,11 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
         await AssertStatusAsync(401, shop, all);
     }
 
-    [SkippableFact]
+    [Fact]
     [Trait("Category", "nightly")]
     public async Task A_single_node_with_the_frozen_store_keeps_its_tokens_over_kills_and_a_restore()
     {
-        Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
+        Needs.NothingMissing(SyscallFault.Missing);
         using TempDirectory data = FrozenFiles.Copy("primary", FrozenFiles.FirstCandidate);
         int[] ports = Ports.Free(3, [IPAddress.Loopback]);
         string[] settings =

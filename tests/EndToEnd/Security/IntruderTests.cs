@@ -24,7 +24,7 @@ public sealed class IntruderTests
 {
     private static readonly TimeSpan Silence = TimeSpan.FromSeconds(30);
 
-    [SkippableFact]
+    [Fact]
     public async Task Only_the_key_opens_a_port_and_a_gateways_key_opens_little()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
@@ -66,7 +66,7 @@ public sealed class IntruderTests
         Assert.Equal("2", (await cluster[1].Http.FetchAsync("/v1/kv/key?consistency=strong")).Text);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task Nodes_with_another_key_or_none_do_not_join_and_both_sides_say_why()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 1 });
@@ -88,7 +88,7 @@ public sealed class IntruderTests
     }
 
     /// <summary>The process in the middle ends TLS with a certificate of its own, and passes all bytes on.</summary>
-    [SkippableFact]
+    [Fact]
     public async Task A_process_in_the_middle_cannot_pass_on_the_handshake()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 1 });

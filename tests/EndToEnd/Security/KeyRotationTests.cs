@@ -23,7 +23,7 @@ public sealed class KeyRotationTests : IDisposable
     /// <inheritdoc/>
     public void Dispose() => _directory.Dispose();
 
-    [SkippableFact]
+    [Fact]
     public async Task A_running_cluster_begins_to_use_another_key_without_a_failed_request()
     {
         SetKeys(ProcessCluster.Key);

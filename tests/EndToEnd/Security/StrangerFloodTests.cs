@@ -9,7 +9,6 @@ using Diststore.Server.Connections.Tls;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Security;
 
@@ -52,7 +51,7 @@ public sealed class StrangerFloodTests(ITestOutputHelper output) : IAsyncLifetim
             $"Https:KeyFile={_certificates.Key.Path}",
         ];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         using TrialAuthority authority = CertificateFolder.NewAuthority();
         _certificates = new CertificateFolder(authority);
@@ -69,7 +68,7 @@ public sealed class StrangerFloodTests(ITestOutputHelper output) : IAsyncLifetim
         (_view, _) = await _cluster.WaitForRegistryOnThirdNodeAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         CloseClients();
         await _cluster.DisposeAsync();
@@ -202,7 +201,7 @@ public sealed class StrangerFloodTests(ITestOutputHelper output) : IAsyncLifetim
         }
 
         // The server may evict a connection during its send.
-        await Task.WhenAll(sockets.Select(socket => Record.ExceptionAsync(() => socket.SendAsync(bytes))));
+        await Task.WhenAll(sockets.Select(socket => Record.ExceptionAsync(() => socket.SendAsync(bytes)).AsTask()));
         await Task.Delay(TimeSpan.FromSeconds(8), TimeProvider.System); // the duration of the attack
     }
 

@@ -59,10 +59,13 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     /// <summary>Copies the scripts, and installs the packages of one. Skips the test if a program is missing.</summary>
     public static async Task InstallAsync(string script, string folder)
     {
-        Skip.If(Programs.Find("sidekiq") is null || Programs.Find("npm") is null, "sidekiq or npm is not installed");
+        Assert.SkipWhen(
+            Programs.Find("sidekiq") is null || Programs.Find("npm") is null,
+            "sidekiq or npm is not installed"
+        );
         await Folder.CopyAsync(Path.Combine(Programs.Root(), "tests/EndToEnd/Redis/Scripts"), folder);
         (int exitCode, _) = await ChildProcess.RunAsync(folder, [RedisProgramsTests.Python, "-c", "import celery, rq"]);
-        Skip.If(exitCode != 0, "Celery or RQ is not installed");
+        Assert.SkipWhen(exitCode != 0, "Celery or RQ is not installed");
         if (script.EndsWith(".js", StringComparison.Ordinal))
         {
             (exitCode, string printed) = await RedisProgramsTests.Servers.InstallNodePackagesAsync(folder);

@@ -17,7 +17,7 @@ public sealed class TokensFileTests : IDisposable
 
     public void Dispose() => _folder.Dispose();
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("600", false)]
     [InlineData("640", false)]
     [InlineData("644", true)]
@@ -77,7 +77,7 @@ public sealed class TokensFileTests : IDisposable
         Assert.Equal(hash, Assert.Single(Read(FilePath).Tokens).Hash);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("/nowhere/tokens", "that does not exist")]
     [InlineData("/", "which is a folder")]
     [InlineData("/dev/zero", "which is longer than")]

@@ -16,7 +16,7 @@ namespace Diststore.Server.Tests.Calls;
 /// <summary>
 /// The writes of HTTP clients at a real node. The clock of their waits moves only if a test moves it.
 /// </summary>
-public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
+public sealed class TransactionSenderTests : IAsyncLifetime
 {
     private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly CancellationTokenSource _stopping = new();
@@ -26,16 +26,15 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     private ClusterCalls _cluster = null!;
     private TransactionSender _sender = null!;
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync();
         _time.Advance(_cluster.Times.MaxStopTime);
         await _server.DisposeAsync();
+        _stopping.Dispose();
     }
-
-    public void Dispose() => _stopping.Dispose();
 
     [Theory]
     [InlineData(true, false)]

@@ -14,12 +14,12 @@ public sealed class AccessTests : IAsyncLifetime
 {
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() =>
+    public async ValueTask InitializeAsync() =>
         _server = await TestServer.StartAsync(
             http: new() { AllowedHosts = HttpApiOptions.HostsOf(IPAddress.Loopback, "Node-1") }
         );
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Theory]
     [InlineData("127.0.0.1", true)]

@@ -14,10 +14,10 @@ public sealed class BadInputTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() =>
+    public async ValueTask InitializeAsync() =>
         _server = await TestServer.StartAsync(options => options.Limits.MaxValueBytes = new(Limit));
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         Assert.Empty(_server.Store.Replicated);
         Assert.Empty(_server.Store.LocalOnly);

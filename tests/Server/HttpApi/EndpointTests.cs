@@ -35,9 +35,9 @@ public sealed class EndpointTests : IAsyncLifetime
             endpoint
         );
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync(UseTokens);
+    public async ValueTask InitializeAsync() => _server = await TestServer.StartAsync(UseTokens);
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task Each_endpoint_refuses_a_request_without_a_token_or_is_listed_as_open()

@@ -9,7 +9,6 @@ using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Microsoft.Extensions.DependencyInjection;
-using Xunit.Abstractions;
 
 namespace Diststore.Server.Tests.HttpApi;
 
@@ -26,7 +25,7 @@ public sealed class FloodTests(ITestOutputHelper output) : IAsyncLifetime
     private TestServer _server = null!;
     private long _heapBefore;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync(
             static options => options.Limits.MaxClientMemory = new(BudgetBytes),
@@ -35,7 +34,7 @@ public sealed class FloodTests(ITestOutputHelper output) : IAsyncLifetime
         _heapBefore = GC.GetTotalMemory(forceFullCollection: true);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _clients.ForEach(static client => client.Dispose());
         await _server.DisposeAsync();
@@ -66,7 +65,7 @@ public sealed class FloodTests(ITestOutputHelper output) : IAsyncLifetime
         {
             // The server does not read a body that waits for memory, and may disconnect its sender.
             NetworkStream stream = await ConnectAsync();
-            _ = Record.ExceptionAsync(() => stream.WriteAsync(request).AsTask());
+            _ = Record.ExceptionAsync(() => stream.WriteAsync(request).AsTask()).AsTask();
         }
 
         var memory = _server.Services.GetRequiredService<MemoryBudget>();

@@ -21,7 +21,7 @@ public sealed class FullBudgetTests : IAsyncLifetime
     private TestServer _server = null!;
     private MemoryBudget _memory = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync(
             options => (options.Limits.MaxValueBytes, options.Limits.MaxClientMemory) = (new(Unit), new(8 * Unit)),
@@ -33,7 +33,7 @@ public sealed class FullBudgetTests : IAsyncLifetime
         _server.Store.Change(new Entry("b", new byte[Unit], null, new LogPosition(1, 2)));
     }
 
-    public Task DisposeAsync() => _server.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _server.DisposeAsync();
 
     [Theory]
     [InlineData("GET", "/get/a")]

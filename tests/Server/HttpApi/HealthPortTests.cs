@@ -117,7 +117,10 @@ public sealed class HealthPortTests
         using (client)
         {
             // The server may end the connection with a reset.
-            await Record.ExceptionAsync(() => client.Client.ReceiveAsync(new byte[1])).WaitAsync(Eventually.Timeout);
+            await Record
+                .ExceptionAsync(() => client.Client.ReceiveAsync(new byte[1]))
+                .AsTask()
+                .WaitAsync(Eventually.Timeout);
         }
     }
 }

@@ -23,7 +23,7 @@ public sealed class InFlightTests : IAsyncLifetime
     private TestServer _server = null!;
     private MemoryBudget _memory = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync(
             options => (options.Limits.MaxValueBytes, options.Limits.MaxClientMemory) = (new(2 * Unit), new(8 * Unit)),
@@ -32,7 +32,7 @@ public sealed class InFlightTests : IAsyncLifetime
         _memory = _server.Services.GetRequiredService<MemoryBudget>();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _clients.ForEach(client => client.Dispose());
         await Eventually.TrueAsync(

@@ -8,7 +8,6 @@ using Diststore.Core.Model.Reads;
 using Diststore.HttpApi.Requests;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
-using Xunit.Abstractions;
 
 namespace Diststore.Server.Tests.HttpApi;
 

@@ -10,10 +10,10 @@ public sealed class TokenRoleTests : IAsyncLifetime
 
     public static TheoryData<int> Tokens => [.. Enumerable.Range(0, AccessMatrix.Tokens.Count)];
 
-    public async Task InitializeAsync() =>
+    public async ValueTask InitializeAsync() =>
         _server = await TestServer.StartAsync(options => options.UseTokens(AccessMatrix.FileLines));
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Theory, Trait("Category", "long")]
     [MemberData(nameof(Tokens))]

@@ -14,7 +14,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace Diststore.Server.Tests.HttpApi;
 
 /// <summary>HTTP requests wait as Redis commands do. The clock of their waits moves only if a test moves it.</summary>
-public sealed class WaitingTests : IAsyncLifetime, IDisposable
+public sealed class WaitingTests : IAsyncLifetime
 {
     private const int MaxValueBytes = 256 * 1024;
 
@@ -29,7 +29,7 @@ public sealed class WaitingTests : IAsyncLifetime, IDisposable
 
     private MemoryBudget Memory => _app.Services.GetRequiredService<MemoryBudget>();
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await RedisTestServer.StartAsync();
         _store = new SlowStore(_server.Node)
@@ -56,15 +56,14 @@ public sealed class WaitingTests : IAsyncLifetime, IDisposable
         _requests.Clear();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _store.WriteRefusal = null;
         _store.RefusesReads = false;
         await _app.DisposeAsync();
         await _server.DisposeAsync();
+        _client.Dispose();
     }
-
-    public void Dispose() => _client.Dispose();
 
     [Theory]
     [InlineData("")]

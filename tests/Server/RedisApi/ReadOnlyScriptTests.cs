@@ -16,7 +16,7 @@ public sealed class ReadOnlyScriptTests : IAsyncLifetime
     private RedisTestServer _server = null!;
     private Wire _admin = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await RedisTestServer.StartAsync(static options =>
             options.UseTokens(
@@ -30,7 +30,7 @@ public sealed class ReadOnlyScriptTests : IAsyncLifetime
         await _admin.SendAsync("MSET flags/a on hidden secret", "RPUSH flags/list hidden");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _admin.Dispose();
         await _server.DisposeAsync();

@@ -18,13 +18,13 @@ public sealed class SettledPopTests : IAsyncLifetime
     private RedisTestServer _server = null!;
     private Wire _other = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await RedisTestServer.StartAsync(portTime: _time, nodeTime: new TestTime { HasSystemTimers = true });
         _other = await _server.ConnectAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _other.Dispose();
         await WaitUntilDecidedAsync();
@@ -55,7 +55,7 @@ public sealed class SettledPopTests : IAsyncLifetime
         }
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData("", "[]")]
     [InlineData("a long wait", "[a]")] // as for a worker whose machine has restarted
     [InlineData("a stall", "[a]")]

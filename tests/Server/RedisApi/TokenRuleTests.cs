@@ -17,7 +17,7 @@ public sealed class TokenRuleTests : IAsyncLifetime
     private Wire _admin = null!;
     private Wire _shop = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await RedisTestServer.StartAsync(static options =>
             options.UseTokens(
@@ -30,7 +30,7 @@ public sealed class TokenRuleTests : IAsyncLifetime
         await _admin.AskAsync($"MSET {Readable} on {Hidden}-key {Hidden}-value {Writable} 1");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _admin.Dispose();
         _shop.Dispose();

@@ -31,9 +31,9 @@ public sealed class StoreTests : IAsyncLifetime
     private readonly ConcurrentQueue<EventDraft> _events = [];
     private string _host = "127.0.0.1"; // in Cluster:Join
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await StopAllAsync();
         _folder.Dispose();

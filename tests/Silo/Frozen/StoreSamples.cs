@@ -54,7 +54,7 @@ public sealed class StoreSamples : IAsyncLifetime
             Id(8)
         );
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         if (FrozenFiles.IsRecording)
         {
@@ -65,7 +65,7 @@ public sealed class StoreSamples : IAsyncLifetime
         }
     }
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     internal static RocksStoreOptions OptionsOf(string path, TimeProvider time) =>
         new()

@@ -4,7 +4,6 @@ using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
 using Diststore.Simulation.Harness;
 using Diststore.Tests.Common.Redis;
-using Xunit.Abstractions;
 
 namespace Diststore.Simulation.Scenarios;
 

@@ -3,7 +3,6 @@ using Diststore.Cluster.Paxos;
 using Diststore.Core.Model;
 using Diststore.Simulation.Harness;
 using Microsoft.Extensions.Logging;
-using Xunit.Abstractions;
 
 namespace Diststore.Simulation.Scenarios;
 

@@ -36,7 +36,9 @@ public sealed class ProtocolTests
 
     /// <summary>The first two seeds of each range, for scenarios in which little is random.</summary>
     public static IEnumerable<object[]> FewSeeds =>
-        SeedRanges.Select(static range => new[] { range[0], Math.Min((int)range[0] + 2, (int)range[1]) });
+        SeedRanges.Select(static range =>
+            new object[] { range.Data.Item1, Math.Min(range.Data.Item1 + 2, range.Data.Item2) }
+        );
 
     [Fact]
     public void A_healthy_cluster_acknowledges_every_write()

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using Diststore.Cluster.Paxos;
-using Xunit.Abstractions;
 
 namespace Diststore.Simulation.Scenarios;
 

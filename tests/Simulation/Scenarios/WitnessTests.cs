@@ -8,7 +8,7 @@ public sealed class WitnessTests
     public static IEnumerable<object[]> Scenarios =>
         from name in WitnessScenarios.All.Keys
         from range in ProtocolTests.SeedRanges
-        select new[] { name, range[0], range[1] };
+        select new object[] { name, range.Data.Item1, range.Data.Item2 };
 
     [Theory]
     [MemberData(nameof(Scenarios))]

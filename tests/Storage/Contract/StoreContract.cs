@@ -25,9 +25,9 @@ public abstract partial class StoreContract : IAsyncLifetime
 
     private protected IStore Store { get; private set; } = null!;
 
-    public async Task InitializeAsync() => Store = await OpenAsync();
+    public async ValueTask InitializeAsync() => Store = await OpenAsync();
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         foreach (IStore store in _opened)
         {

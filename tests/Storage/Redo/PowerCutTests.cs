@@ -3,7 +3,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Tests.Contract;
 using Diststore.Tests.Common;
-using Xunit.Abstractions;
 
 namespace Diststore.Storage.Tests.Redo;
 
@@ -16,11 +15,11 @@ public sealed class PowerCutTests(ITestOutputHelper output)
 {
     private readonly PowerCutScript _script = new();
 
-    [SkippableFact]
+    [Fact]
     public async Task A_crash_at_any_call_leaves_all_completed_operations_and_no_part_of_another()
     {
         Needs.Linux("strace");
-        Skip.If(Programs.Find("strace") is null, "strace is not installed (Debian: apt-get install strace)");
+        Assert.SkipWhen(Programs.Find("strace") is null, "strace is not installed (Debian: apt-get install strace)");
         using var directory = new TempDirectory(inMemory: true);
         string[] trace = Trace(directory);
         var disk = new TracedDisk(directory["data"], directory["first"]);

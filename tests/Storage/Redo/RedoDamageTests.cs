@@ -29,7 +29,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
     private readonly FoldGate _gate = new();
     private RocksStore _store = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _store = RocksStore.Open(_running.Options with { TimeProvider = new TestTime(), BeforeFold = _gate.Enter });
         await _store.WriteAsync(Next("kept", "deleted", Applied, Pending));
@@ -43,14 +43,14 @@ public sealed class RedoDamageTests : IAsyncLifetime
         await _store.AppendAsync(1, Next("last", Pending));
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _gate.Open();
         await _store.DisposeAsync();
         _running.Dispose();
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task An_intact_log_is_replayed_and_a_repair_of_it_is_complete()
     {
         using TestFolder killed = _running.CopyAsKilled();
@@ -61,7 +61,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
         await AssertCompleteAsync(killed);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(3)] // in the generation
     [InlineData(9)] // in the length
     [InlineData(15)] // in the hash
@@ -78,7 +78,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_flipped_byte_behind_a_record_does_no_harm()
     {
         using TestFolder killed = _running.CopyAsKilled();
@@ -89,7 +89,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
         await AssertCompleteAsync(killed);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(null)]
     [InlineData(BlockBytes)]
     [InlineData((2 * BlockBytes) + 50)]
@@ -110,7 +110,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
         }
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_store_without_its_log_and_its_watermark_is_refused()
     {
         using TestFolder killed = _running.CopyAsKilled();
@@ -121,7 +121,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
     }
 
     /// <summary>After a power cut the watermark is old, because it is not synced.</summary>
-    [SkippableTheory]
+    [Theory]
     [InlineData(0)]
     [InlineData(1)]
     public async Task Later_records_show_a_damaged_one_without_the_watermark(int file)
@@ -134,7 +134,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
         await AssertRefusedAsync(killed, repairs: true);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_torn_record_that_was_never_synced_does_not_keep_a_repair_from_being_complete()
     {
         using TestFolder killed = _running.CopyAsKilled();
@@ -156,7 +156,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
         await AssertCompleteAsync(killed);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_patch_whose_base_is_unreadable_gives_way_to_the_version_of_the_other_master()
     {
         using TestFolder killed = CopyWithoutLongValues();
@@ -165,7 +165,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
         await AssertRepairedAsync(killed, otherMaster: applied);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_patch_whose_base_is_unreadable_is_restored_from_the_log_of_another_damaged_store()
     {
         using TestFolder killed = CopyWithoutLongValues();
@@ -181,7 +181,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
         await AssertRepairedAsync(killed, readable);
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_patch_whose_base_no_node_has_counts_as_missing(bool hasPendingVersion)
@@ -203,7 +203,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
     }
 
     /// <summary>If the tables of the state are lost, an older state names a position in the log that is long past.</summary>
-    [SkippableFact]
+    [Fact]
     public async Task A_repair_does_not_replace_an_entry_by_an_older_one_from_the_log()
     {
         using TestFolder killed = _running.CopyAsKilled();

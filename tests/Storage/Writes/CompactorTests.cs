@@ -169,11 +169,14 @@ public sealed class CompactorTests : IDisposable
     }
 
     // Needs an empty file system of 400 to 1,000 MiB: `mount -t tmpfs -o size=400m none /mnt/medium`.
-    [SkippableFact]
+    [Fact]
     public async Task On_a_nearly_full_disk_the_compaction_waits_for_room()
     {
         string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
-        Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_MEDIUM_DISK names no file system that the test may fill");
+        Assert.SkipWhen(
+            string.IsNullOrEmpty(disk),
+            "DISTSTORE_MEDIUM_DISK names no file system that the test may fill"
+        );
         Assert.InRange(new DriveInfo(disk).TotalSize, 400 << 20, 1000 << 20);
         RocksStoreOptions options = Options with { Path = Path.Combine(disk, "data") };
         string ballast = Path.Combine(disk, "ballast");
@@ -199,11 +202,14 @@ public sealed class CompactorTests : IDisposable
         RocksStore.Wipe(options.Path);
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task At_the_reserve_a_flush_of_a_part_of_the_keys_frees_their_space_before_its_end()
     {
         string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
-        Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_MEDIUM_DISK names no file system that the test may fill");
+        Assert.SkipWhen(
+            string.IsNullOrEmpty(disk),
+            "DISTSTORE_MEDIUM_DISK names no file system that the test may fill"
+        );
         RocksStoreOptions options = Options with { Path = Path.Combine(disk, "data") };
         string ballast = Path.Combine(disk, "ballast");
         await using (RocksStore store = RocksStore.Open(options))

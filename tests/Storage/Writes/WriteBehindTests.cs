@@ -210,7 +210,7 @@ public sealed class WriteBehindTests : IDisposable
             new((await store.WriteAsync(("key", new string('.', ValueBytes)))).Entries[0].Content);
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [Fact, Trait("Category", "long")]
     public async Task A_restart_does_not_keep_each_value_that_the_patches_of_the_log_restore()
     {
         await using RocksStore store = RocksStore.Open(Options);

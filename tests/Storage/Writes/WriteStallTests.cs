@@ -37,12 +37,12 @@ public sealed class WriteStallTests : IDisposable
         await store.DisposeAsync();
     }
 
-    [SkippableTheory]
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_stalled_write_fails_if_the_flush_meets_a_full_disk(bool isClosing)
     {
-        Skip.IfNot(OperatingSystem.IsLinux(), "needs /dev/full");
+        Assert.SkipUnless(OperatingSystem.IsLinux(), "needs /dev/full");
         RocksStore store = Open();
         Task writes = await StartStalledWritesAsync(store);
         string[] nextTables = [.. Enumerable.Range(1, 200).Select(number => PathOf($"{number:000000}.sst"))];
@@ -66,7 +66,7 @@ public sealed class WriteStallTests : IDisposable
         await again.WriteAsync(("after", "1"));
     }
 
-    [SkippableFact]
+    [Fact]
     public async Task A_stalled_write_goes_on_if_the_disk_was_full_only_earlier()
     {
         Needs.Linux("/dev/full");

@@ -31,9 +31,9 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
         _cache.Find("key"); // IdleGatewayTests has the polls for a cache without readers
     }
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync();
         while (!_polling.IsCompleted)

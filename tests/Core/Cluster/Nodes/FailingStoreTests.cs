@@ -19,7 +19,7 @@ public sealed class FailingStoreTests : IAsyncLifetime
     private readonly TaskCompletionSource<Exception> _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Node _node = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = new NodeBuilder(_store, _transport).Build();
         _node.Failed += reason => _failed.TrySetResult(reason);
@@ -27,7 +27,7 @@ public sealed class FailingStoreTests : IAsyncLifetime
         Assert.Equal(WriteOutcome.Created, (await WriteAsync("a")).Outcome);
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     [Fact]
     public async Task A_failed_read_is_not_answered_and_stops_the_node()

@@ -19,7 +19,7 @@ public sealed class FullDiskTests : IAsyncLifetime
     private Master _primary = null!;
     private Master _secondary = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var timeline = Guid.NewGuid();
         _primary = await CreateAsync(OneNode.Name, timeline);
@@ -30,7 +30,7 @@ public sealed class FullDiskTests : IAsyncLifetime
     }
 
     // The nodes need no stop: they do nothing while no test moves their clock.
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Theory]
     [InlineData(true)]

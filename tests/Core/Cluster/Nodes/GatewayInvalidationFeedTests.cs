@@ -20,7 +20,7 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     private readonly MemoryStore _store = new(Guid.NewGuid(), TimeProvider.System);
     private Node _node = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         // A primary without other nodes: its data is always current.
         _node = new NodeBuilder(_store, _transport) { Scheduler = _scheduler }.Build();
@@ -28,7 +28,7 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
         await PutAsync("a");
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     [Fact]
     public async Task The_first_poll_requires_a_reset_and_the_next_one_gets_all_changes()

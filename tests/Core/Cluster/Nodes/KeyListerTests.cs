@@ -18,14 +18,14 @@ public sealed class KeyListerTests : IAsyncLifetime
     private readonly FailingStore _store = new();
     private Node _node = null!;
 
-    public Task InitializeAsync()
+    public ValueTask InitializeAsync()
     {
         _node = new NodeBuilder(_store, _transport) { Scheduler = _scheduler }.Build();
         _node.Start();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     [Fact]
     public async Task A_master_lists_stored_and_local_only_keys_once_each()

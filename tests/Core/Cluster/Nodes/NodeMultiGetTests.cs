@@ -25,7 +25,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     private Node _node = null!;
     private bool _isTold;
 
-    public Task InitializeAsync() => StartAsync();
+    public async ValueTask InitializeAsync() => await StartAsync();
 
     // For the tests in which the primary never answers, and the node has to give up.
     private async Task RestartWithShortTimeoutAsync()
@@ -70,7 +70,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         _pair.FetchCalls.Clear();
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     [Fact]
     public async Task Missing_keys_are_fetched_in_one_call_and_kept()

@@ -32,7 +32,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
     private Action<int>? _onEvaluated;
     private int _evaluated;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var transport = new OneNode();
         var store = new MemoryStore(Guid.NewGuid(), _time);
@@ -46,7 +46,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
         await _node.WriteAsync(new Write("key", [1]));
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     bool ICommandEngine.IsValid(Command command) => true;
 

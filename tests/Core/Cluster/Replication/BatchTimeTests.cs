@@ -17,7 +17,7 @@ public sealed class BatchTimeTests : IAsyncLifetime, ICommandEngine, ICommandThr
     private int _otherWriteArrivesAt;
     private Task _otherWrite = Task.CompletedTask;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = new NodeBuilder(new MemoryStore(Guid.NewGuid(), _time), new OneNode())
         {
@@ -28,7 +28,7 @@ public sealed class BatchTimeTests : IAsyncLifetime, ICommandEngine, ICommandThr
         await _node.WriteAsync(new Write("key", [1]));
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     Task ICommandThread.RunAsync(Action evaluate, CommandClock clock, Func<Task>? handOver) => Task.Run(evaluate);
 

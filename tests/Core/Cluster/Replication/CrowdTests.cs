@@ -24,14 +24,14 @@ public sealed class CrowdTests : IAsyncLifetime
     private readonly TestTime _time = new();
     private Node _node = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = new NodeBuilder(_store, _transport) { Scheduler = _scheduler, Time = _time }.Build();
         _node.Start();
         Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("k", [1]))).Outcome);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _store.Gate?.TrySetResult();
         await _node.StopAsync();

@@ -28,12 +28,12 @@ public sealed class FilteredWatchTests : IAsyncLifetime
 
     private long Epoch => Node.KnownView!.Epoch;
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         _store.Gate?.TrySetResult();
-        return _node?.StopAsync() ?? Task.CompletedTask;
+        return new(_node?.StopAsync() ?? Task.CompletedTask);
     }
 
     [Fact]

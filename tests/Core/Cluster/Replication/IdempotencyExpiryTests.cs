@@ -28,14 +28,14 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
     private Node _node = null!;
     private int _marks;
 
-    public Task InitializeAsync()
+    public ValueTask InitializeAsync()
     {
         _store = new MemoryStore(Guid.NewGuid(), _time);
         Start();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _node.StopAsync();
         _meters.Dispose();

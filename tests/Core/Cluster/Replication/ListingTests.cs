@@ -14,14 +14,14 @@ public sealed class ListingTests : IAsyncLifetime
     private readonly MemoryStore _store = new(Guid.NewGuid(), TimeProvider.System);
     private Node _node = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = new NodeBuilder(_store, _transport).Build();
         _node.Start();
         await PutAsync("first", 1);
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     [Fact]
     public async Task Values_fill_a_page_up_to_its_size_and_all_pages_together_are_complete()

@@ -21,13 +21,13 @@ public sealed class MultiGetTests : IAsyncLifetime
     private readonly OneNode _transport = new();
     private Node _node = null!;
 
-    public Task InitializeAsync()
+    public ValueTask InitializeAsync()
     {
         Start(minInSync: 1);
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _store.Gate?.TrySetResult();
         await _node.StopAsync();

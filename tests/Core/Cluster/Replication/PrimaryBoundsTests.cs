@@ -19,9 +19,9 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
     private readonly OneNode _transport = new();
     private Node? _node;
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public Task DisposeAsync() => _node?.StopAsync() ?? Task.CompletedTask;
+    public async ValueTask DisposeAsync() => await (_node?.StopAsync() ?? Task.CompletedTask);
 
     [Fact]
     public async Task With_too_few_in_sync_the_expiry_sweep_retries_once_a_second()

@@ -20,7 +20,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
     private readonly NodeSettings _settings = new() { Name = OneNode.Name, MaxStaleness = TimeSpan.FromHours(1) };
     private Node _node = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var timeline = Guid.NewGuid();
         var store = new MemoryStore(Guid.NewGuid(), _time);
@@ -37,10 +37,10 @@ public sealed class SecondaryClockTests : IAsyncLifetime
     }
 
     // The node waits a while for a successor.
-    public Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         Task stopping = _node.StopAsync();
-        return Eventually.TrueAsync(() =>
+        await Eventually.TrueAsync(() =>
         {
             _time.AdvanceSeconds(1);
             return stopping.IsCompleted;

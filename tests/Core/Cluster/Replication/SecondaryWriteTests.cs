@@ -19,7 +19,7 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
     private Node _node = null!;
     private Batch _batch = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var timeline = Guid.NewGuid();
         LogPosition start = new(1, 1);
@@ -63,7 +63,7 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
         _pair.OnWrite = _ => new WriteReply(new(WriteOutcome.Created, _batch.Last, Node: "", Timeline: view.Timeline));
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _store.WriteGate?.TrySetResult();
         _store.FailsReads = true; // ends the node at once, without a search for a successor

@@ -29,14 +29,14 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
     private Node _node = null!;
     private int _writes;
 
-    public Task InitializeAsync()
+    public ValueTask InitializeAsync()
     {
         _store = new MemoryStore(Guid.NewGuid(), _time);
         Start();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     [Fact, Trait("Category", "long")]
     public async Task The_full_rate_never_ends_in_busy_not_even_after_a_failover()

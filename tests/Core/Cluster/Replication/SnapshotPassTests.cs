@@ -25,15 +25,15 @@ public sealed class SnapshotPassTests : IAsyncLifetime
     private readonly OneNode _transport = new();
     private Node _node = null!;
 
-    public Task InitializeAsync()
+    public ValueTask InitializeAsync()
     {
         var store = new MemoryStore(Guid.NewGuid(), _time);
         _node = new NodeBuilder(store, _transport) { Settings = Settings, Time = _time }.Build();
         _node.Start();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     [Fact]
     public async Task A_pass_that_begins_after_a_compaction_returns_all_entries()

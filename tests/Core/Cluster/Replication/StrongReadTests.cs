@@ -29,7 +29,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     private Node _node = null!;
     private volatile bool _isHeld; // the tests give the answers of the secondary
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var entry = new Entry("key", [1], null, new LogPosition(1, 1));
         await _store.StartSyncAsync(1, SyncKind.Full, _timeline);
@@ -58,7 +58,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     }
 
     // The node needs no stop: it does nothing while its clock stands still.
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task Under_the_read_lease_a_read_does_not_wait()

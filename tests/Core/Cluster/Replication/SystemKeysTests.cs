@@ -21,9 +21,9 @@ public sealed class SystemKeysTests : IAsyncLifetime
 
     private Node Running => _node!;
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public Task DisposeAsync() => _node?.StopAsync() ?? Task.CompletedTask;
+    public async ValueTask DisposeAsync() => await (_node?.StopAsync() ?? Task.CompletedTask);
 
     [Fact]
     public async Task Watchers_skip_system_keys()

@@ -25,7 +25,7 @@ public sealed class TombstoneTests : IAsyncLifetime
     private readonly MasterId _learner = new("b", Guid.NewGuid(), Guid.NewGuid());
     private Node _node = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var store = new MemoryStore(Guid.NewGuid(), _time);
         _node = new NodeBuilder(store, _transport) { Settings = Settings, Time = _time }.Build();
@@ -40,7 +40,7 @@ public sealed class TombstoneTests : IAsyncLifetime
         );
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     [Fact]
     public async Task A_delete_is_remembered_for_a_learner_that_syncs_from_before_it_but_not_for_ever()

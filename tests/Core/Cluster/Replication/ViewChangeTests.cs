@@ -16,14 +16,14 @@ public sealed class ViewChangeTests : IAsyncLifetime
     private readonly FailingStore _store = new();
     private Node _node = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = new NodeBuilder(_store, _transport) { Scheduler = _scheduler }.Build();
         _node.Start();
         Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("first", [1]))).Outcome);
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    public async ValueTask DisposeAsync() => await _node.StopAsync();
 
     [Fact]
     public async Task A_view_of_another_timeline_is_not_adopted_before_the_node_has_started()

@@ -19,7 +19,7 @@ public sealed class ChangesTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() =>
+    public async ValueTask InitializeAsync() =>
         _server = await TestServer.StartAsync(
             options => options.Limits.MaxWatchers = 2,
             http: new()
@@ -29,7 +29,7 @@ public sealed class ChangesTests : IAsyncLifetime
             }
         );
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task Existing_changes_are_sent_as_lines_of_JSON()

@@ -17,10 +17,10 @@ public sealed class FilteredChangesTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() =>
+    public async ValueTask InitializeAsync() =>
         _server = await TestServer.StartAsync(http: new() { ChangeHeartbeat = TimeSpan.FromMilliseconds(200) });
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Theory]
     [InlineData("prefix=a/", "a/1 a/2")]

@@ -12,9 +12,10 @@ public sealed class EventRoutesTests : IAsyncLifetime
     private static readonly string[] Tokens = [TestConfiguration.Line("ann", "admin", "token-one")];
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync(options => options.UseTokens(Tokens));
+    public async ValueTask InitializeAsync() =>
+        _server = await TestServer.StartAsync(options => options.UseTokens(Tokens));
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task Events_are_shown_as_described()

@@ -14,7 +14,7 @@ using Microsoft.AspNetCore.Builder;
 namespace Diststore.Server.Tests.HttpApi.Endpoints;
 
 /// <summary>The history of a real node, written through both protocols.</summary>
-public sealed class HistoryTests : IAsyncLifetime, IDisposable
+public sealed class HistoryTests : IAsyncLifetime
 {
     private static readonly string[] Tokens =
     [
@@ -38,7 +38,7 @@ public sealed class HistoryTests : IAsyncLifetime, IDisposable
         set => _configuration.Settings = value;
     }
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await RedisTestServer.StartAsync(
             static options => options.UseTokens(Tokens),
@@ -53,14 +53,10 @@ public sealed class HistoryTests : IAsyncLifetime, IDisposable
         await _redis.AskAsync("AUTH s");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _app.DisposeAsync();
         await _server.DisposeAsync();
-    }
-
-    public void Dispose()
-    {
         _http.Dispose();
         _redis.Dispose();
     }

@@ -11,7 +11,7 @@ public sealed class ListingTests : IAsyncLifetime
 {
     private TestServer _server = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync();
         foreach ((string key, string value) in new[] { ("a", "one"), ("p/b", "two!"), ("p/c", "") })
@@ -22,7 +22,7 @@ public sealed class ListingTests : IAsyncLifetime
         }
     }
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task Values_are_listed_in_base64_only_on_request()

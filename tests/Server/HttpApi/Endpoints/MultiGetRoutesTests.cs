@@ -21,14 +21,14 @@ public sealed class MultiGetRoutesTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync();
         await _server.SendAsync("PUT", "/v1/kv/a?ttl=1.5", "Content-Type: text/plain\r\n", "one");
         await _server.SendAsync("PUT", "/v1/kv/b", body: "two");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         Assert.Equal("", _server.Log.TakeErrors());
         await _server.DisposeAsync();

@@ -19,12 +19,12 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() =>
+    public async ValueTask InitializeAsync() =>
         _server = await TestServer.StartAsync(
             http: new() { MaxNodeListings = 2, NodeListingRetryTime = TimeSpan.FromSeconds(30) }
         );
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task All_pages_come_from_the_same_node_in_one_response()

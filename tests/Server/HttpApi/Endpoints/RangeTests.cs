@@ -8,14 +8,14 @@ public sealed class RangeTests : IAsyncLifetime
 {
     private TestServer _server = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync();
         Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/k", body: "0123456789")).Status);
         Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/empty", "Content-Length: 0\r\n")).Status);
     }
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     // The key k has ten bytes and the version 1-1.
     [Theory]

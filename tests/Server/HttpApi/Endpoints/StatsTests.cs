@@ -21,10 +21,10 @@ public sealed class StatsTests : IAsyncLifetime
     ];
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() =>
+    public async ValueTask InitializeAsync() =>
         _server = await TestServer.StartAsync(options => options.UseTokens(Tokens), _time);
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task Reads_hits_writes_errors_and_latencies_are_counted()

@@ -10,9 +10,9 @@ public sealed class VerbTests : IAsyncLifetime
 
     public static TheoryData<string> Verbs => [.. VerbScenarios.Names];
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync();
+    public async ValueTask InitializeAsync() => _server = await TestServer.StartAsync();
 
-    public Task DisposeAsync() => _server.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _server.DisposeAsync();
 
     [Theory]
     [MemberData(nameof(Verbs))]

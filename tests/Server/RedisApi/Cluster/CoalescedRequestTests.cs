@@ -25,7 +25,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
     private Node Node => _server.Node;
 
     // Begins a request that stays in flight until _firstMayEnd, so that a test's pipelines wait for the next one.
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await RedisTestServer.StartAsync();
         _write = request => Node.WriteAsync(request).AsTask();
@@ -52,7 +52,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
         }
     }
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task Waiting_pipelines_share_a_request_and_keep_their_order_and_their_replies()

@@ -23,7 +23,7 @@ public sealed class QueryTests : IAsyncLifetime
 
     public QueryTests() => _levels = [new(_nodeTime), new(_nodeTime)];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         int threads = 0;
         _server = await RedisTestServer.StartAsync(
@@ -52,7 +52,7 @@ public sealed class QueryTests : IAsyncLifetime
         await _server.RunElsewhereAsync($"ZADD z 1 {string.Join(" 1 ", Enumerable.Range(0, 2000))}");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         Array.ForEach(_levels, static level => level.Open());
         await _server.DisposeAsync();

@@ -15,7 +15,7 @@ public sealed class StarvationGuardTests : IAsyncLifetime
     private RedisTestServer _server = null!;
     private Wire _watcher = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await RedisTestServer.StartAsync(portTime: AwakeTime.Clock, nodeTime: _time);
         _watcher = await _server.ConnectAsync();
@@ -25,7 +25,7 @@ public sealed class StarvationGuardTests : IAsyncLifetime
         }
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _watcher.Dispose();
         await _server.DisposeAsync();

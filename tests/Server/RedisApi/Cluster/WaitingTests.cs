@@ -27,7 +27,7 @@ public sealed class WaitingTests : IAsyncLifetime
 
     private OutageMonitor Writes => _server.RedisServices.Writes.Calls.Outages;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await RedisTestServer.StartAsync(portTime: _time, store: node =>
             _store = new SlowStore(node)
@@ -39,7 +39,7 @@ public sealed class WaitingTests : IAsyncLifetime
         await AskAsync("SET k 1");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _store.WriteRefusal = null;
         _store.RefusesReads = false;

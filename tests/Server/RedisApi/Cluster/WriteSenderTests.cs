@@ -23,7 +23,7 @@ public sealed class WriteSenderTests : IAsyncLifetime
     private RedisTestServer _server = null!;
     private FakeWaitingClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await RedisTestServer.StartAsync(
             settings: static usual =>
@@ -52,7 +52,7 @@ public sealed class WriteSenderTests : IAsyncLifetime
         await SendAsync("SET first 1");
     }
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task A_long_reply_leaves_the_full_records_and_a_late_duplicate_pops_nothing()

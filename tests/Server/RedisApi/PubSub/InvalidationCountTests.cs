@@ -60,7 +60,7 @@ public sealed class InvalidationCountTests : IAsyncLifetime
 
     private Node Node => _server.Node;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         // The clock of the node stands still too. Otherwise a slow script would end its batch.
         var nodeTime = new TestTime { HasSystemTimers = true };
@@ -75,7 +75,7 @@ public sealed class InvalidationCountTests : IAsyncLifetime
         Assert.Equal("+OK", await _other.AskAsync("SET k 1"));
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _client.Dispose();
         _other.Dispose();

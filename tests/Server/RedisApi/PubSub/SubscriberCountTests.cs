@@ -15,10 +15,10 @@ public sealed class SubscriberCountTests
     // The clock of the node stands still. Otherwise it would close the broker's sessions if the machine stalls.
     private readonly TestTime _nodeTime = new() { HasSystemTimers = true };
 
-    [SkippableFact]
+    [Fact]
     public async Task The_counts_follow_each_change_as_in_Redis()
     {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+        Needs.NothingMissing(RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: _nodeTime);
 
