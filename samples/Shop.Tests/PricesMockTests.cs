@@ -12,6 +12,6 @@ public sealed class PricesMockTests
         DiststoreClient store = Substitute.For<DiststoreClient>();
         store.GetAsync(entry.Key, ReadOptions.Strong, Arg.Any<CancellationToken>()).Returns(entry);
 
-        Assert.Equal("4.50", await new Prices(store).GetAsync("cup"));
+        Assert.Equal("4.50", await new Prices(store).GetAsync("cup", TestContext.Current.CancellationToken));
     }
 }

@@ -13,10 +13,10 @@ public sealed class PricesTests(DiststoreFixture node) : IClassFixture<Diststore
     public async Task A_new_price_replaces_the_default(int price, string shown)
     {
         var prices = new Prices(node.Client);
-        Assert.Equal("10.00", await prices.GetAsync("cup"));
+        Assert.Equal("10.00", await prices.GetAsync("cup", TestContext.Current.CancellationToken));
 
         await prices.SetAsync("cup", price);
 
-        Assert.Equal(shown, await prices.GetAsync("cup"));
+        Assert.Equal(shown, await prices.GetAsync("cup", TestContext.Current.CancellationToken));
     }
 }

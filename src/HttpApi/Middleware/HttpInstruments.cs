@@ -50,7 +50,7 @@ internal sealed class HttpInstruments
         AddCounter("diststore.cache.reads", "Keys that were read by HTTP or at Redis:LocalCachePort.", () =>
             ReadCacheTotals(stats).Reads
         );
-        AddCounter("diststore.cache.misses", "Those of these keys whose read needed another process.", () =>
+        AddCounter("diststore.cache.misses", "Key reads that needed another process.", () =>
         {
             RequestCounts totals = ReadCacheTotals(stats);
             return totals.Reads - totals.Hits;

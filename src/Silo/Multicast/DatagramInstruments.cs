@@ -19,7 +19,7 @@ internal sealed class DatagramInstruments
             "{datagram}",
             "Datagrams from unknown senders, or too long."
         );
-        _failed = meter.CreateCounter<long>("diststore.datagrams.failed", "{error}", "Socket errors.");
+        _failed = meter.CreateCounter<long>("diststore.datagrams.failed", "{error}", "Errors of the UDP sockets.");
 
         // Otherwise a rate would miss the first increase.
         _dropped.Add(0, _nodeTag, ReasonOf(unknownSender: true));

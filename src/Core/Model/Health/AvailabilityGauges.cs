@@ -24,7 +24,7 @@ public static class AvailabilityGauges
         AddGauge("diststore.masters.in_sync", "The number of masters in sync that answer.", () =>
             current().InSync.Length
         );
-        AddGauge("diststore.write.disks", "The number of disks that store each new write; 0 without writes.", () =>
+        AddGauge("diststore.write.disks", "The disks that store each new write; 0 while writes are refused.", () =>
             current().WriteDisks
         );
 
