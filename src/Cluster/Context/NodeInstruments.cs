@@ -56,7 +56,11 @@ internal sealed class NodeInstruments
             "Expired entries turned into tombstones as the primary."
         );
         _evictedEntries = Counter("diststore.entries.evicted", "{entry}", "Keys evicted as the primary.");
-        _requeuedPops = Counter("diststore.pops.requeued", "{pop}", "Blocking pops whose elements it put back as the primary.");
+        _requeuedPops = Counter(
+            "diststore.pops.requeued",
+            "{pop}",
+            "Blocking pops whose elements it put back as the primary."
+        );
         _syncedEntries = Counter(
             "diststore.sync.entries",
             "{entry}",

@@ -92,8 +92,9 @@ internal static class FailoverPolicy
         AddBestLearner(WithoutOther(view, primary, detector), detector, reason);
 
     /// <summary>Returns the next view with that primary as the only master, and a witness if possible.</summary>
-    public static MasterView WithoutOther(MasterView view, MasterId primary, FailureDetector detector) =>
-        view with
+    public static MasterView WithoutOther(MasterView view, MasterId primary, FailureDetector detector)
+    {
+        MasterView next = view with
         {
             Epoch = view.Epoch + 1,
             Primary = primary,
@@ -102,6 +103,11 @@ internal static class FailoverPolicy
             RestartGrace = null,
             Witness = WitnessPolicy.Next(view, primary, detector),
         };
+
+        // The rule may not be set yet, after an upgrade or with a new third voter. Without a partner, it never would be.
+        MasterView withPartner = next.Partner is null ? view : next;
+        return next with { NeedsTwoDisks = WitnessPolicy.NeedsTwoDisks(withPartner, detector.RecentReplies) };
+    }
 
     /// <summary>Adds a learner to a view that has only a primary, unless no node is eligible.</summary>
     public static ViewChange AddBestLearner(MasterView next, FailureDetector detector, string reason)

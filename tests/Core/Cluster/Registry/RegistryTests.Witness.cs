@@ -36,6 +36,29 @@ public sealed partial class RegistryTests
         Assert.Equal((_nodes["b"].Id, null), (_nodes.View!.Primary, _nodes.View.Partner));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_first_failover_after_an_upgrade_demands_two_disks(bool hasWitness)
+    {
+        _nodes.Store(_nodes.Add("a", keys: 1), _nodes.Add("b", keys: 1), inSync: true);
+        _nodes.Remove("a");
+        _nodes["b"].Voters = ThreeVoters;
+        if (hasWitness)
+        {
+            AddVoter("c").IsEligible = false;
+        }
+
+        for (int round = 0; round < 1000 && _nodes.View!.Primary.Name == "a"; round++)
+        {
+            await RoundsAsync(_registry, 1);
+        }
+
+        MasterView view = _nodes.View!;
+        Assert.Equal(("b", hasWitness, true), (view.Primary.Name, view.Witness is not null, view.NeedsTwoDisks));
+        Assert.Equal(view, await _registry.DropWitnessAsync(view.Epoch, "a call to it has failed"));
+    }
+
     [Fact]
     public async Task The_vote_of_a_secondary_that_stops_does_not_remove_it()
     {
