@@ -1,20 +1,31 @@
 #!/usr/bin/env bash
-# Makes the README's picture, docs/images/hot-keys.png: the dashboard of eight nodes under skewed reads.
+# Makes two pictures of the dashboard in docs/images. DashboardQueueTests makes the third.
+#   hot-keys.png  eight nodes under skewed reads: each goes to a random node, and asks for the product of rank N with a
+#                 probability of about 1 / N^2 (Zipf's law)
+#   failover.png  three nodes and a gateway under a light load, shortly after a kill of the primary
 #
 #   bench/picture.sh
-#
-# Each read goes to a random node. It asks for the product of rank N with a probability of about 1 / N^2 (Zipf's law).
 set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
 count=8 products=5000 reads=12000
 
 need curl chromium
-build src/Silo
-dotnet "$(program src/Silo Diststore.Silo)" --nodes $count --data "$work/data" "${common[@]}" \
+publish src/Silo src/Gateway
+
+# screenshot NAME URL OPTION...
+screenshot() {
+  local sandbox=()
+  ((EUID != 0)) || sandbox=(--no-sandbox) # Chromium does not start as root otherwise
+  timeout 2m chromium --headless --disable-gpu "${sandbox[@]}" --user-data-dir="$work/chromium" --hide-scrollbars \
+    --disable-background-networking --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' \
+    --screenshot="$root/docs/images/$1" "${@:3}" "$2" >"$work/chromium.log" 2>&1
+  say "wrote docs/images/$1"
+}
+
+start nodes dotnet "$(program src/Silo Diststore.Silo)" --nodes $count --data "$work/eight" "${common[@]}" \
   --Diststore:Http:Port="$base" --Diststore:Silo:Port=$((base + 10)) --Diststore:Silo:GatewayPort=$((base + 20)) \
-  --Diststore:Multicast:Port=$((base + 30)) --Diststore:Redis:Port=0 --Diststore:Redis:LocalCachePort=0 >"$work/nodes.log" 2>&1 &
-pids+=($!)
+  --Diststore:Multicast:Port=$((base + 30)) --Diststore:Redis:Port=0 --Diststore:Redis:LocalCachePort=0
 curl -fs -o /dev/null --retry 120 --retry-delay 1 --retry-all-errors "http://127.0.0.1:$((base + count - 1))/health/ready"
 
 # The node of the first write becomes the primary, so these writes leave no copies on cache nodes.
@@ -34,10 +45,20 @@ awk -v base="$base" -v count=$count -v products=$products -v reads=$reads 'BEGIN
 }' >"$work/reads"
 curl -fsS --fail-early --rate 250/s -K "$work/reads" >/dev/null
 
-sandbox=()
-((EUID != 0)) || sandbox=(--no-sandbox) # Chromium does not start as root otherwise
-timeout 2m chromium --headless --disable-gpu "${sandbox[@]}" --user-data-dir="$work/chromium" --hide-scrollbars \
-  --disable-background-networking --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' \
-  --window-size=1100,760 --virtual-time-budget=3000 --screenshot="$root/docs/images/hot-keys.png" \
-  "http://127.0.0.1:$base/ui/#/hot" >"$work/chromium.log" 2>&1
-say "wrote docs/images/hot-keys.png"
+screenshot hot-keys.png "http://127.0.0.1:$base/ui/#/hot" --window-size=1100,760 --virtual-time-budget=3000
+stop nodes
+
+start_cluster
+curl -fsS -o /dev/null -X PUT -d 19.90 "$gateway/v1/kv/products/[1-20]"
+until_complete 1 3
+primary=$(cluster_of 1 | named primary)
+for _ in {1..200}; do echo "url = $gateway/v1/kv/products/[1-20]"; done >"$work/reads"
+start reads curl -s --rate 40/s -K "$work/reads"
+start writes curl -s --rate 6/s -X PUT -d 1 "$gateway/v1/kv/orders/[1-1000]"
+
+# The page collects the samples of its charts while it is open.
+screenshot failover.png "$gateway/ui/" --window-size=1440,900 --timeout=60000 &
+browser=$!
+sleep 45
+stop "silo-$primary"
+wait $browser

@@ -6,9 +6,9 @@
 #   - Kvrocks syncs each write to one disk.
 # The reads get random keys that have an expiry, as sessions do. Installs the peers from conda-forge with micromamba,
 # unless BENCH_PEERS names a folder that has them. BENCH_CASES selects some of the parts:
-#   peers    GET and SET, against the peers
+#   peers    GET and SET, against the peers; draws docs/images/speed.svg
 #   slow     the same on a simulated slow disk (slow-disk.c), with a fiftieth of the keys, because Kvrocks fills slowly;
-#            both parts together draw docs/images/speed.svg
+#            adds them to that chart, and needs at least 50,000 keys
 #   latency  a lone writer, and random arrivals, on both disks; for BENCH_COMPARE
 #   gateway  GET, SET and jobs of BullMQ through a gateway, on both disks, against Valkey behind HAProxy and a cache node
 #   costs    thread switches and processor time for each write, on each node
@@ -55,6 +55,10 @@ replace_nodes() { # OPTION...
   start_nodes "$@"
 }
 selected() { [[ " ${BENCH_CASES:-peers slow latency gateway costs jobs backlog wakeups blocked} " == *" $1 "* ]]; }
+if selected slow && ((keys < 50000)); then
+  say "the part slow needs at least 50,000 keys, because its warm-up reads 1,000 of a fiftieth of them"
+  exit 2
+fi
 if selected gateway; then
   need haproxy
   publish src/Gateway
@@ -426,7 +430,7 @@ if selected slow || selected latency; then
   if selected latency; then measure_latency "slow disk" 1500; fi
   replace_nodes
 fi
-if selected peers && selected slow; then
+if selected peers; then
   awk -v command="bench/redis.sh $rounds $seconds $keys" -f "$root/bench/chart.awk" "$work/chart" >"$root/docs/images/speed.svg"
 fi
 if selected costs; then measure_costs; fi
