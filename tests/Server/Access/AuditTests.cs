@@ -107,11 +107,15 @@ public sealed class AuditTests
         using (var client = new TcpClient())
         {
             await client.ConnectAsync(IPAddress.Loopback, server.Port);
-            await client
-                .GetStream()
-                .WriteAsync(
-                    "PUT /v1/kv/b/1 HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer token-two\r\nContent-Length: 9\r\n\r\nthe"u8.ToArray()
-                );
+            NetworkStream stream = client.GetStream();
+            await stream.WriteAsync(
+                "PUT /v1/kv/b/1 HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer token-two\r\nContent-Length: 9\r\nExpect: 100-continue\r\n\r\n"u8.ToArray()
+            );
+
+            // If the connection closed earlier, the server might never begin the request.
+            using var reader = new StreamReader(stream);
+            Assert.Equal("HTTP/1.1 100 Continue", await reader.ReadLineAsync().WaitAsync(Eventually.Timeout));
+            await stream.WriteAsync("the"u8.ToArray());
         }
 
         Assert.Equal(

@@ -149,7 +149,17 @@ public sealed class WaitingTests : IAsyncLifetime
     {
         _store.WriteRefusal = SlowStore.NoMaster;
         string value = new('v', MaxValueBytes);
-        Task<HttpResponseMessage>[] puts = [.. Enumerable.Range(0, 40).Select(i => PutAsync($"{i}", value, header))];
+        List<Task<HttpResponseMessage>> puts = [];
+
+        // Until memory is scarce, a body reserves it piece by piece. In the burst, it could overtake those that wait.
+        while (Memory.ReservedBytes <= Memory.MaxBytes / 3)
+        {
+            long whole = Memory.ReservedBytes + MaxValueBytes - ClientAccount.FreeBytes;
+            puts.Add(PutAsync($"first/{puts.Count}", value, header));
+            await Eventually.TrueAsync(() => Memory.ReservedBytes >= whole);
+        }
+
+        puts.AddRange(Enumerable.Range(0, 40).Select(i => PutAsync($"{i}", value, header)));
         await Eventually.TrueAsync(() => Memory.ReservedBytes > Memory.MaxBytes / 2 && _requests.Count >= 5);
 
         Assert.InRange(Memory.ReservedBytes, 0, Memory.MaxBytes / 8 * 7);
