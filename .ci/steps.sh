@@ -66,7 +66,7 @@ build() {
   # On two cores, the compiler needs a third less time without profiling and with rare, simple garbage collections.
   local compiler=(DOTNET_TieredPGO=0 DOTNET_gcServer=0 DOTNET_gcConcurrent=0 DOTNET_GCgen0size=0x10000000)
   ((${#failures[@]})) ||
-    step 15 "build" env "${compiler[@]}" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:Platform=All -p:CheckAll=true
+    step 11 "build" env "${compiler[@]}" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:Platform=All -p:CheckAll=true
   export DISTSTORE_PROGRAMS=$results/published
   # Without its commit, this node has the version of the built gateway. Otherwise `diststore check` would warn.
   ((${#failures[@]})) ||
