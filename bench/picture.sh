@@ -10,16 +10,33 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
 count=8 products=5000 reads=12000
 
-need curl chromium
+need curl chromium node:nodejs
 publish src/Silo src/Gateway
 
-# screenshot NAME URL OPTION...
-screenshot() {
+open_page() { # URL WIDTH,HEIGHT
   local sandbox=()
   ((EUID != 0)) || sandbox=(--no-sandbox) # Chromium does not start as root otherwise
-  timeout 2m chromium --headless --disable-gpu "${sandbox[@]}" --user-data-dir="$work/chromium" --hide-scrollbars \
+  start chromium chromium --headless --disable-gpu "${sandbox[@]}" --user-data-dir="$work/chromium" --hide-scrollbars \
     --disable-background-networking --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' \
-    --screenshot="$root/docs/images/$1" "${@:3}" "$2" >"$work/chromium.log" 2>&1
+    --remote-debugging-port="$free_port" --window-size="$2" "$1"
+  ready chromium "http://127.0.0.1:$free_port/json"
+}
+
+# save_page NAME: saves the open page as a picture, and ends the browser. The option --screenshot would not wait.
+save_page() {
+  timeout 1m node --input-type=module - "http://127.0.0.1:$free_port/json" >"$work/$1" <<'END'
+import { once } from 'node:events';
+const pages = await (await fetch(process.argv[2])).json();
+const socket = new WebSocket(pages.find(page => page.type === 'page').webSocketDebuggerUrl);
+await once(socket, 'open');
+socket.send(JSON.stringify({ id: 1, method: 'Page.captureScreenshot' }));
+const [reply] = await once(socket, 'message');
+process.stdout.write(Buffer.from(JSON.parse(reply.data).result.data, 'base64'));
+socket.close();
+END
+  mv "$work/$1" "$root/docs/images/$1"
+  kill "${pid_of[chromium]}"
+  wait "${pid_of[chromium]}" || true
   say "wrote docs/images/$1"
 }
 
@@ -45,7 +62,9 @@ awk -v base="$base" -v count=$count -v products=$products -v reads=$reads 'BEGIN
 }' >"$work/reads"
 curl -fsS --fail-early --rate 250/s -K "$work/reads" >/dev/null
 
-screenshot hot-keys.png "http://127.0.0.1:$base/ui/#/hot" --window-size=1100,760 --virtual-time-budget=3000
+open_page "http://127.0.0.1:$base/ui/#/hot" 1100,900
+sleep 5
+save_page hot-keys.png
 stop nodes
 
 start_cluster
@@ -57,8 +76,8 @@ start reads curl -s --rate 40/s -K "$work/reads"
 start writes curl -s --rate 6/s -X PUT -d 1 "$gateway/v1/kv/orders/[1-1000]"
 
 # The page collects the samples of its charts while it is open.
-screenshot failover.png "$gateway/ui/" --window-size=1440,900 --timeout=60000 &
-browser=$!
+open_page "$gateway/ui/" 1440,1040
 sleep 45
 stop "silo-$primary"
-wait $browser
+sleep 15
+save_page failover.png
