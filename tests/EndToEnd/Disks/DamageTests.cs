@@ -23,7 +23,7 @@ public sealed class DamageTests
         learner.Kill();
         Directory.Delete(cluster.DataOf(learner), recursive: true);
         await alone.Http.PutUntilDoneAsync("alone", "1", cluster.Tails);
-        Damage.FlipBytes(cluster.DataOf(alone));
+        await Damage.FlipBytesAsync(cluster.DataOf(alone));
 
         learner.Start();
         await learner.WaitUntilReadyAsync();
@@ -72,7 +72,7 @@ public sealed class DamageTests
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess damaged = cluster[view.Secondary!]; // backups read from the secondary
         SiloProcess other = cluster[view.Primary!];
-        Damage.FlipBytes(cluster.DataOf(damaged));
+        await Damage.FlipBytesAsync(cluster.DataOf(damaged));
 
         // If RocksDB merges tables just now, the node finds the damage first. Then the other master may give the
         // backup.
@@ -99,7 +99,7 @@ public sealed class DamageTests
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess damaged = cluster[view.Primary!];
         SiloProcess other = cluster[view.Secondary!];
-        Damage.FlipBytes(cluster.DataOf(damaged));
+        await Damage.FlipBytesAsync(cluster.DataOf(damaged));
 
         await Eventually.TrueAsync(
             async () =>

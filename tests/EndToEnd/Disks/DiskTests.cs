@@ -20,7 +20,7 @@ public sealed class DiskTests
         await Damage.FillAsync(cluster[1].Http, cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess damaged = cluster[view.Secondary!];
-        Damage.FlipBytes(cluster.DataOf(damaged));
+        await Damage.FlipBytesAsync(cluster.DataOf(damaged));
 
         // Until the node finds the damage, every value that it returns must be right.
         await Eventually.TrueAsync(
@@ -64,7 +64,7 @@ public sealed class DiskTests
         using ChildProcess process = await silo.StartAsync();
         string[] keys = Damage.LargeKeys;
         await Damage.FillAsync(silo.Http, () => process.Tail());
-        Damage.FlipBytes(silo.Data);
+        await Damage.FlipBytesAsync(silo.Data);
         int next = 0;
         await Eventually.TrueAsync(
             async () =>

@@ -30,27 +30,29 @@ internal static class Damage
             await http.PutUntilDoneAsync(key, ValueOf(key), explain)
         );
 
-    /// <summary>Flips one bit in each megabyte of all large tables of a running node.</summary>
-    public static void FlipBytes(string data)
+    /// <summary>Waits until a running node has large tables, and flips one bit in each megabyte of them.</summary>
+    public static Task FlipBytesAsync(string data)
     {
-        // RocksDB may merge tables meanwhile. Then the merged table is damaged instead.
+        // A fold and a flush make the first table seconds after the writes. RocksDB may also merge tables meanwhile.
+        // Then the merged table is damaged instead.
         var damaged = new HashSet<string>();
-        bool isComplete = false;
-        while (!isComplete)
-        {
-            string[] tables =
-            [
-                .. Directory
-                    .EnumerateFiles(data, "*.sst")
-                    .Where(file =>
-                        !damaged.Contains(file) && new FileInfo(file) is { Exists: true, Length: > LargeTable }
-                    ),
-            ];
-            isComplete = tables.Count(FlipBytesOf) == tables.Length;
-            damaged.UnionWith(tables);
-        }
-
-        Assert.NotEmpty(damaged);
+        return Eventually.TrueAsync(
+            () =>
+            {
+                string[] tables =
+                [
+                    .. Directory
+                        .EnumerateFiles(data, "*.sst")
+                        .Where(file =>
+                            !damaged.Contains(file) && new FileInfo(file) is { Exists: true, Length: > LargeTable }
+                        ),
+                ];
+                bool isComplete = tables.Count(FlipBytesOf) == tables.Length;
+                damaged.UnionWith(tables);
+                return Task.FromResult(isComplete && damaged.Count > 0 ? null : $"{data} has no large table");
+            },
+            Eventually.Timeout
+        );
     }
 
     private static bool FlipBytesOf(string table)
