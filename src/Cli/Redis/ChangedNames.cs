@@ -23,7 +23,7 @@ internal sealed class ChangedNames(RedisClient server)
     private long _bytes; // guarded by _lock
     private long _gaps; // written under _lock
 
-    /// <summary>The number of flushes and new connections so far. Their changes have no names.</summary>
+    /// <summary>The number of flushes, swaps and new connections so far. Their changes have no names.</summary>
     public long Gaps => Volatile.Read(ref _gaps);
 
     /// <summary>Begins to subscribe. <see cref="CatchUpAsync"/> fails until the library has connected.</summary>
@@ -61,6 +61,16 @@ internal sealed class ChangedNames(RedisClient server)
         }
     }
 
+    /// <summary>Notes that keys have changed without a report of their names.</summary>
+    public void AddGap()
+    {
+        lock (_lock)
+        {
+            _names = null;
+            _gaps++;
+        }
+    }
+
     private void ReadMessages()
     {
         lock (_lock)
@@ -82,15 +92,6 @@ internal sealed class ChangedNames(RedisClient server)
                     _bytes += name.Length() + NameOverheadBytes;
                 }
             }
-        }
-    }
-
-    private void AddGap()
-    {
-        lock (_lock)
-        {
-            _names = null;
-            _gaps++;
         }
     }
 

@@ -68,6 +68,12 @@ internal sealed class SourceCheck
             return mayBeFlushed ? "was flushed, and may have lost all its keys" : "has lost all its keys";
         }
 
+        // Redis reports no key of a SWAPDB.
+        if (now.MayBeSwappedSince(_history))
+        {
+            _changes?.AddGap();
+        }
+
         _history = now;
         _gaps = gaps;
         return null;

@@ -49,6 +49,9 @@ internal sealed class SourceHistory(Dictionary<string, string> info)
             || CallsOf("flushall") > earlier.CallsOf("flushall");
     }
 
+    /// <summary>Returns whether two databases may have changed places.</summary>
+    public bool MayBeSwappedSince(SourceHistory earlier) => CallsOf("swapdb") != earlier.CallsOf("swapdb");
+
     // The fields are named db0, db1 and so on. Other sections of Redis 8 also have fields that begin with "db".
     private static int? DatabaseOf(string field) =>
         field.StartsWith("db", StringComparison.Ordinal) && int.TryParse(field[2..], out int number) ? number : null;

@@ -114,6 +114,24 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Swapped_databases_are_swapped_in_the_target()
+    {
+        using Wire source = await Wire.ConnectAsync(_redis.Port);
+        await source.SendAsync("MSET price old gone 1", "SELECT 1", "SET price new");
+        Task<CliRun> import = await BeginFollowingAsync(_redis.Port, _node.RedisPort);
+
+        await source.AskAsync("SWAPDB 0 1");
+        await TypeAsync("finish");
+
+        Assert.Equal(ExitCode.Success, (await import).Code);
+        using Wire target = await Wire.ConnectAsync(_node.RedisPort);
+        Assert.Equal(
+            ["new", ":1", "+OK", "old"],
+            await target.SendAsync("GET price", "DBSIZE", "SELECT 1", "GET price")
+        );
+    }
+
+    [Fact]
     public async Task A_source_that_restarts_empty_does_not_empty_the_target()
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
