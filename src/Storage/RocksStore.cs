@@ -31,8 +31,8 @@ public sealed partial class RocksStore : IStore
     private const int ReplicationScanThreads = 2;
     private const int ListingScanThreads = 2;
 
-    // Limits how often a compaction restarts a scrub. Otherwise a store that keeps growing and shrinking might never
-    // complete one.
+    // Limits how often a compaction restarts a scrub while the disk has room. Otherwise a store that keeps growing and
+    // shrinking might never complete one.
     private const int MaxScrubRestarts = 8;
 
     private static readonly TimeSpan MaintenancePeriod = TimeSpan.FromSeconds(1);
@@ -654,8 +654,8 @@ public sealed partial class RocksStore : IStore
     {
         // A pass takes minutes, and its snapshot would keep the space of deleted entries for that long. On a full disk,
         // it would also keep overwritten values until no write fits.
-        bool givesWay =
-            _scrub is not null && _scrubRestarts < MaxScrubRestarts && _compactionPolicy.WaitsFor(_scrub.Sequence);
+        bool mayRestart = _scrubRestarts < MaxScrubRestarts || RecentSpace == DiskSpace.Low;
+        bool givesWay = _scrub is not null && mayRestart && _compactionPolicy.WaitsFor(_scrub.Sequence);
         if (restart || _scrub is null || givesWay || RecentSpace == DiskSpace.Full)
         {
             _scrubRestarts = givesWay && !restart ? _scrubRestarts + 1 : 0;

@@ -168,16 +168,10 @@ public sealed class CompactorTests : IDisposable
         Assert.Equal("2", (await reopened.ReadAsync("kept")).Text());
     }
 
-    // Needs an empty file system of 400 to 1,000 MiB: `mount -t tmpfs -o size=400m none /mnt/medium`.
     [Fact]
     public async Task On_a_nearly_full_disk_the_compaction_waits_for_room()
     {
-        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
-        Assert.SkipWhen(
-            string.IsNullOrEmpty(disk),
-            "DISTSTORE_MEDIUM_DISK names no file system that the test may fill"
-        );
-        Assert.InRange(new DriveInfo(disk).TotalSize, 400 << 20, 1000 << 20);
+        string disk = MediumDisk();
         RocksStoreOptions options = Options with { Path = Path.Combine(disk, "data") };
         string ballast = Path.Combine(disk, "ballast");
         await using (RocksStore store = RocksStore.Open(options))
@@ -205,11 +199,7 @@ public sealed class CompactorTests : IDisposable
     [Fact]
     public async Task At_the_reserve_a_flush_of_a_part_of_the_keys_frees_their_space_before_its_end()
     {
-        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
-        Assert.SkipWhen(
-            string.IsNullOrEmpty(disk),
-            "DISTSTORE_MEDIUM_DISK names no file system that the test may fill"
-        );
+        string disk = MediumDisk();
         RocksStoreOptions options = Options with { Path = Path.Combine(disk, "data") };
         string ballast = Path.Combine(disk, "ballast");
         await using (RocksStore store = RocksStore.Open(options))
@@ -235,6 +225,55 @@ public sealed class CompactorTests : IDisposable
 
         File.Delete(ballast);
         RocksStore.Wipe(options.Path);
+    }
+
+    [Fact]
+    public async Task At_the_reserve_a_scrub_gives_way_however_often_it_has_done_so_before()
+    {
+        string disk = MediumDisk();
+        RocksStoreOptions options = Options with { Path = Path.Combine(disk, "data") };
+        string ballast = Path.Combine(disk, "ballast");
+        await using (RocksStore store = RocksStore.Open(options))
+        {
+            // Each round deletes more than a 32nd of the disk, and leaves more than the steps of a scrub read.
+            int deleted = (int)(new DriveInfo(disk).TotalSize / 25 / LongValueBytes);
+            for (int round = 0; round < 10; round++)
+            {
+                await store.FillAsync(deleted + 50, LongValueBytes, perBatch: 10);
+                await store.WriteAsync([
+                    .. Enumerable.Range(50, deleted).Select(static i => ($"k{i:000000}", (string?)null)),
+                ]);
+                await store.FoldAsync();
+                Assert.Null(await store.ScrubAsync(restart: round == 0));
+            }
+
+            // RocksDB's own compactions may still free some space.
+            await _time.AdvanceUntilAsync(async () =>
+            {
+                long surplus = new DriveInfo(disk).AvailableFreeSpace - (45 << 20);
+                await File.AppendAllBytesAsync(ballast, new byte[Math.Max(0, surplus)]);
+                return store.RecentSpace == DiskSpace.Low;
+            });
+            Assert.DoesNotContain(StartedEvent, _log.Events);
+
+            Assert.Null(await store.ScrubAsync(restart: false));
+            await UntilLoggedAsync(CompactedEvent);
+        }
+
+        File.Delete(ballast);
+        RocksStore.Wipe(options.Path);
+    }
+
+    // An empty file system of 400 to 1,000 MiB: `mount -t tmpfs -o size=400m none /mnt/medium`.
+    private static string MediumDisk()
+    {
+        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
+        Assert.SkipWhen(
+            string.IsNullOrEmpty(disk),
+            "DISTSTORE_MEDIUM_DISK names no file system that the test may fill"
+        );
+        Assert.InRange(new DriveInfo(disk).TotalSize, 400 << 20, 1000 << 20);
+        return disk;
     }
 
     private static async Task FillAsync(RocksStore store, int valueBytes)

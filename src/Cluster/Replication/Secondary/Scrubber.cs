@@ -22,6 +22,9 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     // The minimum pause between two steps. Steps in a small store are so short that they would wake the process often.
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(100);
 
+    // Only a step releases the snapshot of a pass for a compaction. In a long pause, deletes could fill the disk.
+    private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(1);
+
     // The time between two passes. With a longer time, the stores of both masters could be damaged before a pass
     // notices it.
     private static readonly TimeSpan Period = TimeSpan.FromDays(1);
@@ -140,7 +143,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
 
             // The step takes CpuShare of the time, and the pause the rest: at 1 %, the pause is 99 times as long.
             TimeSpan pause = time.GetElapsedTime(startedAt) * ((1 / CpuShare) - 1);
-            await delay(pause.AtLeast(MinPause));
+            await delay(pause.AtLeast(MinPause).AtMost(MaxPause));
         }
 
         return result;
