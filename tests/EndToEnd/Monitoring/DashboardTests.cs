@@ -307,7 +307,13 @@ public sealed class DashboardTests(DashboardTests.Machine machine)
         Needs.NothingMissing(Browser.Missing);
         await machine.Api.PutUntilDoneAsync("read", "1", machine.Cluster.Tails);
         Assert.Equal(200, (await machine.Api.GetAsync("read")).Status);
+        using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
+        Assert.Equal(
+            ":1",
+            await wire.AskAsync($"EVAL {Wire.Quote("for i = 1, 5e5 do tostring(i) end return 1")} 1 costly")
+        );
         IPage page = await machine.OpenAsync("");
+        await page.Locator(".note a").First.WaitForAsync();
         foreach (ColorScheme scheme in (ColorScheme[])[ColorScheme.Light, ColorScheme.Dark])
         {
             await page.EmulateMediaAsync(new() { ColorScheme = scheme, ReducedMotion = ReducedMotion.Reduce });
