@@ -14,6 +14,9 @@ internal sealed class Wire(TcpClient socket) : IDisposable
     private Stream _stream = socket.GetStream();
     private StreamReader _reader = new(socket.GetStream(), Encoding.Latin1, detectEncodingFromByteOrderMarks: false);
 
+    /// <summary>How long a reply may take to begin.</summary>
+    public TimeSpan Timeout { get; set; } = Eventually.Timeout;
+
     public static async Task<Wire> ConnectAsync(int port, IPAddress? address = null)
     {
         var socket = new TcpClient { NoDelay = true };
@@ -73,7 +76,7 @@ internal sealed class Wire(TcpClient socket) : IDisposable
         string? line;
         try
         {
-            line = await _reader.ReadLineAsync().WaitAsync(Eventually.Timeout);
+            line = await _reader.ReadLineAsync().WaitAsync(Timeout);
         }
         catch (IOException)
         {

@@ -146,6 +146,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         using Wire client = await ConnectToCacheAsync(cluster, port);
         await FillCacheAsync(client, valueBytes: 10, keyBytes: 8000);
 
+        client.Timeout = TimeSpan.FromMinutes(4); // at the reserve, the pauses between the pages add up to a minute
         Assert.Equal(["+OK", ":0"], await client.SendAsync("FLUSHDB", "DBSIZE"));
 
         Assert.DoesNotContain(cluster.Nodes, static node => node.HasLogged("No space left"));
