@@ -4,6 +4,7 @@
 // and a missing file means no delay. A change also applies to the calls that already wait, so a hung disk can recover.
 // SLOW_READS does the same for the reads of RocksDB's tables.
 #define _GNU_SOURCE
+#include <dlfcn.h>
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -60,6 +61,12 @@ int fsync(int file) {
 int fdatasync(int file) {
   delay_sync();
   return syscall(SYS_fdatasync, file);
+}
+
+// .NET asks libc itself for the functions that the store imports, which would bypass those above.
+void *dlsym(void *library, const char *name) {
+  void *(*next)(void *, const char *) = dlvsym(RTLD_NEXT, "dlsym", "GLIBC_2.34");
+  return strcmp(name, "fsync") == 0 ? fsync : strcmp(name, "fdatasync") == 0 ? fdatasync : next(library, name);
 }
 
 ssize_t pread(int file, void *buffer, size_t count, off_t offset) {

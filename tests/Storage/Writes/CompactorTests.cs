@@ -250,7 +250,7 @@ public sealed class CompactorTests : IDisposable
             // RocksDB's own compactions may still free some space.
             await _time.AdvanceUntilAsync(async () =>
             {
-                long surplus = new DriveInfo(disk).AvailableFreeSpace - (45 << 20);
+                long surplus = new DriveInfo(disk).AvailableFreeSpace - (48 << 20);
                 await File.AppendAllBytesAsync(ballast, new byte[Math.Max(0, surplus)]);
                 return store.RecentSpace == DiskSpace.Low;
             });
