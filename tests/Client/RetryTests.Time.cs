@@ -280,15 +280,9 @@ public sealed partial class RetryTests
     }
 
     // Each reading takes the same time. Waits between attempts end at once, and no attempt ever reaches its deadline.
-    private sealed class SlowClock(TimeSpan reading) : TimeProvider
+    private sealed class SlowClock(TimeSpan reading) : SteppingTime(reading)
     {
         private static readonly TimeSpan Wait = TimeSpan.FromMilliseconds(1);
-
-        private long _now;
-
-        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
-
-        public override long GetTimestamp() => Interlocked.Add(ref _now, reading.Ticks);
 
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
             System.CreateTimer(callback, state, dueTime == Wait ? TimeSpan.Zero : Timeout.InfiniteTimeSpan, period);

@@ -23,4 +23,19 @@ internal static class Needs
     /// <summary>Skips the test on macOS, whose only loopback address for IPv4 is 127.0.0.1.</summary>
     public static void LoopbackAliases() =>
         Assert.SkipWhen(OperatingSystem.IsMacOS(), "needs addresses such as 127.0.0.2");
+
+    /// <summary>
+    /// Returns a file system of 400 to 1,000 MiB that the test may fill, or skips the test. Root makes one with
+    /// <c>mount -t tmpfs -o size=400m none /mnt/medium</c>.
+    /// </summary>
+    public static string MediumDisk()
+    {
+        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
+        Assert.SkipWhen(
+            string.IsNullOrEmpty(disk),
+            "DISTSTORE_MEDIUM_DISK names no file system that the test may fill"
+        );
+        Assert.InRange(new DriveInfo(disk).TotalSize, 400 << 20, 1000 << 20);
+        return disk;
+    }
 }

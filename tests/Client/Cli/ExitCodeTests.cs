@@ -77,11 +77,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
     public async Task A_full_disk_is_6_and_an_export_leaves_nothing_there()
     {
         // Not the small disk, because a test of the store can fill that one at the same time.
-        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
-        Assert.SkipWhen(
-            string.IsNullOrEmpty(disk),
-            "DISTSTORE_MEDIUM_DISK names no file system that the test may fill"
-        );
+        string disk = Needs.MediumDisk();
         _server.Store.BackupParts = new([new byte[1_000_000]]);
         CliRun run = await Shell.RunAsync(
             _server,

@@ -171,7 +171,7 @@ public sealed class CompactorTests : IDisposable
     [Fact]
     public async Task On_a_nearly_full_disk_the_compaction_waits_for_room()
     {
-        string disk = MediumDisk();
+        string disk = Needs.MediumDisk();
         RocksStoreOptions options = Options with { Path = Path.Combine(disk, "data") };
         string ballast = Path.Combine(disk, "ballast");
         await using (RocksStore store = RocksStore.Open(options))
@@ -199,7 +199,7 @@ public sealed class CompactorTests : IDisposable
     [Fact]
     public async Task At_the_reserve_a_flush_of_a_part_of_the_keys_frees_their_space_before_its_end()
     {
-        string disk = MediumDisk();
+        string disk = Needs.MediumDisk();
         RocksStoreOptions options = Options with { Path = Path.Combine(disk, "data") };
         string ballast = Path.Combine(disk, "ballast");
         await using (RocksStore store = RocksStore.Open(options))
@@ -230,7 +230,7 @@ public sealed class CompactorTests : IDisposable
     [Fact]
     public async Task At_the_reserve_a_scrub_gives_way_however_often_it_has_done_so_before()
     {
-        string disk = MediumDisk();
+        string disk = Needs.MediumDisk();
         RocksStoreOptions options = Options with { Path = Path.Combine(disk, "data") };
         string ballast = Path.Combine(disk, "ballast");
         await using (RocksStore store = RocksStore.Open(options))
@@ -262,18 +262,6 @@ public sealed class CompactorTests : IDisposable
 
         File.Delete(ballast);
         RocksStore.Wipe(options.Path);
-    }
-
-    // An empty file system of 400 to 1,000 MiB: `mount -t tmpfs -o size=400m none /mnt/medium`.
-    private static string MediumDisk()
-    {
-        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
-        Assert.SkipWhen(
-            string.IsNullOrEmpty(disk),
-            "DISTSTORE_MEDIUM_DISK names no file system that the test may fill"
-        );
-        Assert.InRange(new DriveInfo(disk).TotalSize, 400 << 20, 1000 << 20);
-        return disk;
     }
 
     private static async Task FillAsync(RocksStore store, int valueBytes)

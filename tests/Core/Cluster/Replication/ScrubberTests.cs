@@ -23,13 +23,4 @@ public sealed class ScrubberTests
 
         Assert.Equal(expected, Assert.Single(pauses));
     }
-
-    private sealed class SteppingTime(TimeSpan step) : TimeProvider
-    {
-        private long _ticks;
-
-        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
-
-        public override long GetTimestamp() => _ticks += step.Ticks;
-    }
 }
