@@ -236,8 +236,8 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <inheritdoc cref="ClusterObserver.LastReplies"/>
     public IReadOnlyList<PingReply> LastReplies => _observer.LastReplies;
 
-    /// <inheritdoc cref="ClusterObserver.MissingSince"/>
-    public DateTimeOffset? MissingSince(string master) => _observer.MissingSince(master);
+    /// <inheritdoc cref="SilentMasters.TakeStartOf"/>
+    public DateTimeOffset? TakeStartOfSilence(string master) => _observer.SilentMasters.TakeStartOf(master);
 
     /// <summary>The cluster's time; null while this node does not know it. Thread-safe.</summary>
     public DateTimeOffset? ClusterTime => _context.Clock.Certain;

@@ -57,7 +57,7 @@ internal sealed partial class MembershipEvents(
                 break;
             case (SiloStatus.Active or SiloStatus.Stopping, SiloStatus.Dead):
                 LogLost(member.Name, silo);
-                events.Lost(member.Name, silo, self.MissingSince(member.Name));
+                events.Lost(member.Name, silo, self.TakeStartOfSilence(member.Name));
                 break;
             default:
                 break;

@@ -60,6 +60,31 @@ public sealed class EventsTests
     }
 
     [Fact, Trait("Category", "nightly")]
+    public async Task A_loss_without_a_majority_has_its_own_time_when_one_master_returns()
+    {
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await cluster[1].Http.PutUntilDoneAsync("key", "1", cluster.Tails);
+        SiloProcess own = await cluster.WaitForRoleAsync(NodeRole.Cache);
+        ClusterView view = await cluster.WaitForTwoMastersAsync(own, Eventually.Timeout);
+        (SiloProcess primary, SiloProcess secondary) = (cluster[view.Primary!], cluster[view.Secondary!]);
+
+        // The write drops the secondary from the view, sooner than the membership declares its loss.
+        secondary.Kill();
+        await primary.Http.PutUntilDoneAsync("key", "2", cluster.Tails);
+        primary.Kill();
+        await WaitForAsync(cluster, own.Http, "no-masters", "");
+
+        DateTimeOffset beforeReturn = TimeProvider.System.GetUtcNow();
+        primary.Start();
+
+        foreach (string master in view.Masters)
+        {
+            string lost = await WaitForAsync(cluster, own.Http, "lost", $"{master} is lost");
+            Assert.True(JsonElement.Parse(lost).GetProperty("time").GetDateTimeOffset() < beforeReturn, lost);
+        }
+    }
+
+    [Fact, Trait("Category", "nightly")]
     public async Task Every_node_lists_a_gateway_and_only_a_silent_one_is_lost()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

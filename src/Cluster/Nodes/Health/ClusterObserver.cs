@@ -38,10 +38,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     private long _primaryRepliedAt; // a timestamp; volatile
 
     // The missing masters at the last update, by store id.
-    private volatile FrozenDictionary<Guid, MissingMaster> _missingMasters = FrozenDictionary<
-        Guid,
-        MissingMaster
-    >.Empty;
+    private FrozenDictionary<Guid, MissingMaster> _missingMasters = FrozenDictionary<Guid, MissingMaster>.Empty;
     private RegistryState _registryState;
     private bool _registryHasNoView; // the registry replied that it has no view
     private string? _awaitedMaster; // the master that must reply before the registry restores a lost view
@@ -121,9 +118,8 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     public TimeSpan PrimarySilence =>
         _wasPrimarySilent ? context.TimeSince(Volatile.Read(ref _primaryRepliedAt)) : TimeSpan.Zero;
 
-    /// <summary>Returns since when a master has not replied; null if it is not missing. Thread-safe.</summary>
-    public DateTimeOffset? MissingSince(string master) =>
-        _missingMasters.Values.FirstOrDefault(missing => missing.Name == master)?.Since;
+    /// <summary>When masters fell silent. Thread-safe.</summary>
+    public SilentMasters SilentMasters { get; } = new(context.Time);
 
     /// <summary>Runs until the node stops.</summary>
     /// <param name="ping">Pings a node, including this one. Returns <see langword="null"/> without a reply.</param>
@@ -236,6 +232,8 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
                 PrimaryVoter = _primaryReply?.Voters?.Own,
             }
         );
+        bool hasMajority = _registryState == RegistryState.Working;
+        SilentMasters.Update(inSyncSet, [.. replies.Select(static reply => reply.Id)], hasMajority);
         _missingMasters = FindMissing(view, repliedStoreIds);
         return view is null ? null : new MastersStatus(view, [.. _missingMasters.Values]);
     }

@@ -1,0 +1,77 @@
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Cluster.Nodes.Health;
+
+/// <summary>
+/// Remembers when masters fell silent, so that the event of a loss has that time. Without a majority of the voters, the
+/// membership declares a loss only when the majority returns. The registry drops a master from the view sooner than the
+/// membership declares its loss, so a silence is remembered beyond that. Thread-safe.
+/// </summary>
+internal sealed class SilentMasters(TimeProvider time)
+{
+    /// <summary>
+    /// How long a majority has for declaring the loss of a master that has left the view. Nobody pings such a node, so
+    /// it counts as alive after this time.
+    /// </summary>
+    public static readonly TimeSpan Retention = TimeSpan.FromSeconds(10);
+
+    private readonly Lock _lock = new();
+
+    // By the master's name. Guarded by _lock, like the following field.
+    private readonly Dictionary<string, Silence> _silences = [];
+    private MasterId[] _lastInSyncSet = [];
+
+    /// <summary>Takes the result of pinging all in-sync masters.</summary>
+    public void Update(MasterId[] inSyncSet, IReadOnlyCollection<MasterId> replied, bool hasMajority)
+    {
+        lock (_lock)
+        {
+            long now = time.GetTimestamp();
+            foreach (MasterId master in _lastInSyncSet.Union(inSyncSet).Except(replied))
+            {
+                if (_silences.GetValueOrDefault(master.Name)?.Master != master)
+                {
+                    _silences[master.Name] = new Silence(master) { Start = time.GetUtcNow(), RetainedFrom = now };
+                }
+            }
+
+            _lastInSyncSet = inSyncSet;
+            foreach ((string name, Silence silence) in _silences)
+            {
+                if (!hasMajority || inSyncSet.Contains(silence.Master))
+                {
+                    silence.RetainedFrom = now;
+                }
+
+                if (replied.Contains(silence.Master) || time.GetElapsedTime(silence.RetainedFrom, now) > Retention)
+                {
+                    _silences.Remove(name);
+                }
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns since when a master has been silent, or <see langword="null"/>. Each silence is returned once, because a
+    /// second loss under the same name is that of a later incarnation.
+    /// </summary>
+    public DateTimeOffset? TakeStartOf(string master)
+    {
+        lock (_lock)
+        {
+            Silence? silence = _silences.GetValueOrDefault(master);
+            DateTimeOffset? start = silence?.Start;
+            silence?.Start = null;
+            return start;
+        }
+    }
+
+    private sealed class Silence(MasterId master)
+    {
+        public MasterId Master => master;
+
+        public DateTimeOffset? Start { get; set; } // null once it has been taken
+
+        public long RetainedFrom { get; set; } // a timestamp
+    }
+}
