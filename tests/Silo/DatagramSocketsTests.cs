@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Collections.Immutable;
 using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Sockets;
@@ -38,7 +37,7 @@ public sealed class DatagramSocketsTests : IDisposable
             Silo = { Port = _own.Port },
             Multicast = { Enabled = false },
         };
-        var membership = new Membership(("a", _own), ("b", (IPEndPoint)_peer.LocalEndPoint!));
+        var membership = new FakeMembership(("a", _own), ("b", (IPEndPoint)_peer.LocalEndPoint!));
         _sockets = new DatagramSockets(
             settings,
             new ClusterMembers(membership, membership, "a"),
@@ -109,7 +108,7 @@ public sealed class DatagramSocketsTests : IDisposable
         Needs.Linux("a network namespace");
         Assert.SkipWhen(Programs.Find("ip") is null, "ip is not installed (Debian: apt-get install iproute2)");
         IPEndPoint[] machines = [.. Enumerable.Range(1, 40).Select(static n => IPEndPoint.Parse($"10.9.9.{n}:11111"))];
-        var membership = new Membership([.. machines.Select(static machine => ($"{machine.Address}", machine))]);
+        var membership = new FakeMembership([.. machines.Select(static machine => ($"{machine.Address}", machine))]);
         IMeterFactory meters = _services.GetRequiredService<IMeterFactory>();
         using var sockets = new DatagramSockets(
             new SiloSettings
@@ -178,41 +177,4 @@ public sealed class DatagramSocketsTests : IDisposable
     [DllImport("libc", EntryPoint = "system"), DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
     private static extern int RunShell(byte[] command);
 #pragma warning restore SYSLIB1054
-
-    /// <summary>A constant membership and its first silo.</summary>
-    private sealed class Membership : IClusterMembershipService, ILocalSiloDetails
-    {
-        public Membership(params (string Name, IPEndPoint Endpoint)[] members)
-        {
-            SiloAddress[] silos = [.. members.Select(static member => SiloAddress.New(member.Endpoint, 1))];
-            (Name, SiloAddress) = (members[0].Name, silos[0]);
-            CurrentSnapshot = new ClusterMembershipSnapshot(
-                silos
-                    .Zip(members, static (silo, member) => new ClusterMember(silo, SiloStatus.Active, member.Name))
-                    .ToImmutableDictionary(static member => member.SiloAddress),
-                new MembershipVersion(1)
-            );
-        }
-
-        public ClusterMembershipSnapshot CurrentSnapshot { get; }
-
-        public string Name { get; }
-
-        public SiloAddress SiloAddress { get; }
-
-        public string ClusterId => "test";
-
-        public string DnsHostName => "localhost";
-
-        public SiloAddress GatewayAddress => SiloAddress;
-
-        public IAsyncEnumerable<ClusterMembershipSnapshot> MembershipUpdates => throw new NotSupportedException();
-
-        public ValueTask Refresh(
-            MembershipVersion minimumVersion = default,
-            CancellationToken cancellationToken = default
-        ) => ValueTask.CompletedTask;
-
-        public Task<bool> TryKill(SiloAddress siloAddress) => Task.FromResult(false);
-    }
 }

@@ -28,21 +28,29 @@ internal sealed partial class MembershipEvents(
             ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(stoppingToken)
         )
         {
-            foreach (ClusterMember member in snapshot.Members.Values)
+            // The end of a node's former silo is listed before the start of its next one.
+            foreach (ClusterMember member in snapshot.Members.Values.OrderByDescending(static member => member.Status))
             {
-                OnStatus(member, statusBySilo.GetValueOrDefault(member.SiloAddress));
+                OnStatus(member, statusBySilo.GetValueOrDefault(member.SiloAddress), HasRejoined);
             }
 
             statusBySilo = snapshot.Members.Values.ToDictionary(
                 static member => member.SiloAddress,
                 static member => member.Status
             );
+
+            bool HasRejoined(string name) =>
+                snapshot.Members.Values.Any(member =>
+                    member.Name == name
+                    && member.Status == SiloStatus.Active
+                    && statusBySilo.GetValueOrDefault(member.SiloAddress) == SiloStatus.Active
+                );
         }
     }
 
     // A silo that stops in an orderly way has the status ShuttingDown first. A silo that becomes Dead without that
     // status is lost. For a silo that was not known yet, previousStatus is SiloStatus.None.
-    private void OnStatus(ClusterMember member, SiloStatus previousStatus)
+    private void OnStatus(ClusterMember member, SiloStatus previousStatus, Func<string, bool> hasRejoined)
     {
         string silo = member.SiloAddress.ToParsableString();
         switch (previousStatus, member.Status)
@@ -57,7 +65,15 @@ internal sealed partial class MembershipEvents(
                 break;
             case (SiloStatus.Active or SiloStatus.Stopping, SiloStatus.Dead):
                 LogLost(member.Name, silo);
-                events.Lost(member.Name, silo, self.TakeStartOfSilence(member.Name));
+
+                // Orleans can declare a former silo dead after the next one has joined. Without an earlier time, the
+                // event would then report a running node as lost.
+                DateTimeOffset? silentSince = self.TakeStartOfSilence(member.Name);
+                if (silentSince is not null || !hasRejoined(member.Name))
+                {
+                    events.Lost(member.Name, silo, silentSince);
+                }
+
                 break;
             default:
                 break;
