@@ -34,7 +34,8 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         {
             string program = SettingsFolder.Quote(new ExternalProgram(terminal, settings.Program).Find());
             return "The settings are in place. Start the server with the command below. "
-                + "Once it runs, repeat this command, which checks the server and completes the voters.\n"
+                + "Once it runs, repeat this command, which checks the server"
+                + (settings.IsGateway ? ".\n" : " and completes the voters.\n")
                 + $"{program} --config {SettingsFolder.Quote(settings.Path)}";
         }
 
