@@ -4,6 +4,7 @@ using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
+using Diststore.Contracts;
 using Diststore.Gateway;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Connections;
@@ -20,6 +21,7 @@ if (arguments.Action is not (null or ParseErrorAction))
 
 // A setting of the whole process, which has to precede the first socket.
 SocketCompletions.RunInline();
+CallPools.Limit();
 using Meter version = ProductVersion.CreateMeter();
 try
 {

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Invocation;
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
+using Diststore.Contracts;
 using Diststore.Server.Connections;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
@@ -20,6 +21,7 @@ if (arguments.Action is not (null or ParseErrorAction))
 
 FilePermissions.RestrictNewFilesToOwner();
 SocketCompletions.RunInline();
+CallPools.Limit();
 using var signals = new StopSignals();
 using Meter versionMeter = ProductVersion.CreateMeter();
 try
