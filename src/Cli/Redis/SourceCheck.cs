@@ -63,9 +63,15 @@ internal sealed class SourceCheck
         bool hasReportedAll = _changes is not null && gaps == _gaps;
         bool isSuddenlyEmpty = now.UsedDatabases.Length == 0 && !hasReportedAll;
         bool mayBeFlushed = now.MayBeFlushedSince(_history);
-        if ((isSuddenlyEmpty || mayBeFlushed) && await _target.HasKeysAsync())
+        bool mayHideFlush = now.HasResetCountsSince(_history) && !hasReportedAll;
+        if ((isSuddenlyEmpty || mayBeFlushed || mayHideFlush) && await _target.HasKeysAsync())
         {
-            return mayBeFlushed ? "was flushed, and may have lost all its keys" : "has lost all its keys";
+            return (mayBeFlushed, isSuddenlyEmpty) switch
+            {
+                (true, _) => "was flushed, and may have lost all its keys",
+                (_, true) => "has lost all its keys",
+                _ => "has reset its statistics, and may have lost all its keys",
+            };
         }
 
         // Redis reports no key of a SWAPDB.

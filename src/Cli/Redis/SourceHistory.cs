@@ -22,6 +22,12 @@ internal sealed class SourceHistory(Dictionary<string, string> info)
     private string? MasterId =>
         info.GetValueOrDefault("role") == "slave" ? info.GetValueOrDefault("master_replid") : null;
 
+    // Each process of a cluster has a count of its own.
+    private long? ProcessedCommands =>
+        Timeline is null && info.TryGetValue("total_commands_processed", out string? count)
+            ? long.Parse(count, CultureInfo.InvariantCulture)
+            : null;
+
     /// <summary>Returns what has happened to the server, or null if it continues the earlier history.</summary>
     public string? FindBreakSince(SourceHistory earlier)
     {
@@ -49,8 +55,12 @@ internal sealed class SourceHistory(Dictionary<string, string> info)
             || CallsOf("flushall") > earlier.CallsOf("flushall");
     }
 
+    /// <summary>Returns whether <c>CONFIG RESETSTAT</c> has hidden the commands since then.</summary>
+    public bool HasResetCountsSince(SourceHistory earlier) => ProcessedCommands < earlier.ProcessedCommands;
+
     /// <summary>Returns whether two databases may have changed places.</summary>
-    public bool MayBeSwappedSince(SourceHistory earlier) => CallsOf("swapdb") != earlier.CallsOf("swapdb");
+    public bool MayBeSwappedSince(SourceHistory earlier) =>
+        CallsOf("swapdb") != earlier.CallsOf("swapdb") || HasResetCountsSince(earlier);
 
     // The fields are named db0, db1 and so on. Other sections of Redis 8 also have fields that begin with "db".
     private static int? DatabaseOf(string field) =>

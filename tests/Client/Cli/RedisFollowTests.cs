@@ -113,14 +113,16 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime
         Assert.Contains("database 0: large", run.Error, StringComparison.Ordinal);
     }
 
-    [Fact]
-    public async Task Swapped_databases_are_swapped_in_the_target()
+    [Theory]
+    [InlineData("SWAPDB 0 1")]
+    [InlineData("MULTI", "SWAPDB 0 1", "CONFIG RESETSTAT", "EXEC")]
+    public async Task Swapped_databases_are_swapped_in_the_target(params string[] commands)
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
         await source.SendAsync("MSET price old gone 1", "SELECT 1", "SET price new");
         Task<CliRun> import = await BeginFollowingAsync(_redis.Port, _node.RedisPort);
 
-        await source.AskAsync("SWAPDB 0 1");
+        await source.SendAsync(commands);
         await TypeAsync("finish");
 
         Assert.Equal(ExitCode.Success, (await import).Code);
@@ -177,6 +179,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime
     [InlineData("FLUSHDB", "RPUSH queue new")]
     [InlineData("CLIENT KILL TYPE pubsub", "FLUSHALL", "SET new 1")]
     [InlineData("MULTI", "FLUSHALL", "CONFIG RESETSTAT", "EXEC")] // as a server that counts no commands
+    [InlineData("MULTI", "FLUSHALL", "CONFIG RESETSTAT", "SET new 1", "EXEC")]
     public async Task A_flush_of_all_keys_during_a_round_destroys_nothing(params string[] commands)
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
