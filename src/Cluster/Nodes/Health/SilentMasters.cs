@@ -15,11 +15,18 @@ internal sealed class SilentMasters(TimeProvider time)
     /// </summary>
     public static readonly TimeSpan Retention = TimeSpan.FromSeconds(10);
 
+    /// <summary>
+    /// After this time without a majority, declarations count as delayed. A failover alone silences the registry for
+    /// less.
+    /// </summary>
+    public static readonly TimeSpan MinOutage = TimeSpan.FromSeconds(2);
+
     private readonly Lock _lock = new();
 
-    // By the master's name. Guarded by _lock, like the following field.
+    // By the master's name. Guarded by _lock, like the following fields.
     private readonly Dictionary<string, Silence> _silences = [];
     private MasterId[] _lastInSyncSet = [];
+    private long? _outageStartedAt; // a timestamp; null while there is a majority
 
     /// <summary>Takes the result of pinging all in-sync masters.</summary>
     public void Update(MasterId[] inSyncSet, IReadOnlyCollection<MasterId> replied, bool hasMajority)
@@ -36,8 +43,11 @@ internal sealed class SilentMasters(TimeProvider time)
             }
 
             _lastInSyncSet = inSyncSet;
+            _outageStartedAt = hasMajority ? null : _outageStartedAt ?? now;
+            bool isDelayed = time.GetElapsedTime(_outageStartedAt ?? now, now) >= MinOutage;
             foreach ((string name, Silence silence) in _silences)
             {
+                silence.IsDelayed |= isDelayed;
                 if (!hasMajority || inSyncSet.Contains(silence.Master))
                 {
                     silence.RetainedFrom = now;
@@ -52,15 +62,16 @@ internal sealed class SilentMasters(TimeProvider time)
     }
 
     /// <summary>
-    /// Returns since when a master has been silent, or <see langword="null"/>. Each silence is returned once, because a
-    /// second loss under the same name is that of a later incarnation.
+    /// Returns since when a master has been silent, if an outage has delayed the declaration of its loss; otherwise
+    /// <see langword="null"/>. Each silence is returned once, because a second loss under the same name is that of a
+    /// later incarnation.
     /// </summary>
     public DateTimeOffset? TakeStartOf(string master)
     {
         lock (_lock)
         {
             Silence? silence = _silences.GetValueOrDefault(master);
-            DateTimeOffset? start = silence?.Start;
+            DateTimeOffset? start = silence is { IsDelayed: true } ? silence.Start : null;
             silence?.Start = null;
             return start;
         }
@@ -73,5 +84,7 @@ internal sealed class SilentMasters(TimeProvider time)
         public DateTimeOffset? Start { get; set; } // null once it has been taken
 
         public long RetainedFrom { get; set; } // a timestamp
+
+        public bool IsDelayed { get; set; }
     }
 }

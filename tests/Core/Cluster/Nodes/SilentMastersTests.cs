@@ -23,9 +23,7 @@ public sealed class SilentMastersTests
     [Fact]
     public void A_silence_outlasts_the_view_and_the_return_of_a_majority()
     {
-        _silent.Update([A], [], hasMajority: false);
-        _time.Advance(TimeSpan.FromHours(3));
-        _silent.Update([A], [RestartedA], hasMajority: false);
+        LoseMajority([A], TimeSpan.FromHours(3));
         _time.Advance(SilentMasters.Retention);
         _silent.Update([RestartedA], [RestartedA], hasMajority: true);
 
@@ -36,8 +34,7 @@ public sealed class SilentMastersTests
     [Fact]
     public void A_reply_ends_a_silence()
     {
-        _silent.Update([A, B], [], hasMajority: true);
-        _time.Advance(2 * SilentMasters.Retention);
+        LoseMajority([A, B], SilentMasters.MinOutage);
         _silent.Update([A, B], [A], hasMajority: true);
 
         Assert.Null(_silent.TakeStartOf("a"));
@@ -45,9 +42,19 @@ public sealed class SilentMastersTests
     }
 
     [Fact]
+    public void A_master_that_dies_soon_after_a_failover_gets_no_earlier_time()
+    {
+        LoseMajority([A, B], SilentMasters.MinOutage / 2);
+        _time.Advance(SilentMasters.Retention / 2);
+        _silent.Update([A], [A], hasMajority: true);
+
+        Assert.Null(_silent.TakeStartOf("b"));
+    }
+
+    [Fact]
     public void A_former_master_that_a_majority_does_not_declare_lost_is_alive()
     {
-        _silent.Update([A], [A], hasMajority: true);
+        LoseMajority([A], SilentMasters.MinOutage);
         _time.Advance(2 * SilentMasters.Retention);
         _silent.Update([A], [A], hasMajority: true);
 
@@ -57,13 +64,20 @@ public sealed class SilentMastersTests
     [Fact]
     public void The_loss_of_a_later_incarnation_does_not_get_the_earlier_time()
     {
-        _silent.Update([A, B], [B], hasMajority: true);
+        LoseMajority([A, B], SilentMasters.MinOutage);
         Assert.Equal(_time.Start, _silent.TakeStartOf("a"));
-        _time.Advance(TimeSpan.FromSeconds(1));
-        _silent.Update([A, B], [B], hasMajority: true);
+        LoseMajority([A, B], SilentMasters.MinOutage);
         Assert.Null(_silent.TakeStartOf("a"));
 
-        _silent.Update([RestartedA, B], [B], hasMajority: true);
-        Assert.Equal(_time.GetUtcNow(), _silent.TakeStartOf("a"));
+        DateTimeOffset secondLoss = _time.GetUtcNow();
+        LoseMajority([RestartedA, B], SilentMasters.MinOutage);
+        Assert.Equal(secondLoss, _silent.TakeStartOf("a"));
+    }
+
+    private void LoseMajority(MasterId[] inSyncSet, TimeSpan duration)
+    {
+        _silent.Update(inSyncSet, [], hasMajority: false);
+        _time.Advance(duration);
+        _silent.Update(inSyncSet, [], hasMajority: false);
     }
 }
