@@ -19,7 +19,7 @@ internal sealed class SilentMasters(TimeProvider time)
     /// After this time without a majority, declarations count as delayed. A failover alone silences the registry for
     /// less.
     /// </summary>
-    public static readonly TimeSpan MinOutage = TimeSpan.FromSeconds(2);
+    public static readonly TimeSpan MinOutage = TimeSpan.FromSeconds(1.5);
 
     private readonly Lock _lock = new();
 
@@ -62,18 +62,22 @@ internal sealed class SilentMasters(TimeProvider time)
     }
 
     /// <summary>
-    /// Returns since when a master has been silent, if an outage has delayed the declaration of its loss; otherwise
-    /// <see langword="null"/>. Each silence is returned once, because a second loss under the same name is that of a
-    /// later incarnation.
+    /// Returns since when a master has been silent, or <see langword="null"/>. A master that has left the view may have
+    /// died later, so its silence counts only if an outage has delayed the declaration. Each silence is returned once,
+    /// because a second loss under the same name is that of a later incarnation.
     /// </summary>
     public DateTimeOffset? TakeStartOf(string master)
     {
         lock (_lock)
         {
-            Silence? silence = _silences.GetValueOrDefault(master);
-            DateTimeOffset? start = silence is { IsDelayed: true } ? silence.Start : null;
-            silence?.Start = null;
-            return start;
+            if (!_silences.TryGetValue(master, out Silence? silence))
+            {
+                return null;
+            }
+
+            DateTimeOffset? start = silence.Start;
+            silence.Start = null;
+            return silence.IsDelayed || _lastInSyncSet.Contains(silence.Master) ? start : null;
         }
     }
 

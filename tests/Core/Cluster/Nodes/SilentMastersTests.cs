@@ -34,7 +34,7 @@ public sealed class SilentMastersTests
     [Fact]
     public void A_reply_ends_a_silence()
     {
-        LoseMajority([A, B], SilentMasters.MinOutage);
+        LoseMajority([A, B], SilentMasters.MinOutage / 2);
         _silent.Update([A, B], [A], hasMajority: true);
 
         Assert.Null(_silent.TakeStartOf("a"));
