@@ -5,7 +5,7 @@ namespace Diststore.Contracts;
 
 /// <summary>
 /// Limits the pools in which Orleans 10 keeps the objects of finished calls. Each thread has its own pools, by default
-/// without a limit. A call that begins on a socket's thread ends on the thread pool, so its objects would pile up there.
+/// without a limit. A call that begins on a socket's thread ends on the thread pool, where its objects would pile up.
 /// The limit is not in Orleans' public API. <c>CallPoolsTests</c> fails if its name changes.
 /// </summary>
 public static class CallPools

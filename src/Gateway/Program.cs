@@ -19,7 +19,7 @@ if (arguments.Action is not (null or ParseErrorAction))
     return arguments.Invoke(); // --help or --version
 }
 
-// A setting of the whole process, which has to precede the first socket.
+// Settings of the whole process, which have to precede the first socket.
 SocketCompletions.RunInline();
 CallPools.Limit();
 using Meter version = ProductVersion.CreateMeter();

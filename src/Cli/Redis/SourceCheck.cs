@@ -46,13 +46,7 @@ internal sealed class SourceCheck
 
     private async Task<string?> FindLossAsync()
     {
-        long gaps = 0;
-        if (_changes is not null)
-        {
-            await _changes.CatchUpAsync();
-            gaps = _changes.Gaps;
-        }
-
+        long? gaps = await CountGapsAsync();
         SourceHistory now = await _source.ReadHistoryAsync();
         if (now.FindBreakSince(_history) is { } reason)
         {
@@ -60,10 +54,12 @@ internal sealed class SourceCheck
         }
 
         // A source that has reported the delete of each key may be empty.
-        bool hasReportedAll = _changes is not null && gaps == _gaps;
+        bool hasReportedAll = gaps == _gaps;
         bool isSuddenlyEmpty = now.UsedDatabases.Length == 0 && !hasReportedAll;
         bool mayBeFlushed = now.MayBeFlushedSince(_history);
-        bool mayHideFlush = now.HasResetCountsSince(_history) && !hasReportedAll;
+
+        // The flush may have come after the first count.
+        bool mayHideFlush = now.HasResetCountsSince(_history) && await CountGapsAsync() != _gaps;
         if ((isSuddenlyEmpty || mayBeFlushed || mayHideFlush) && await _target.HasKeysAsync())
         {
             return (mayBeFlushed, isSuddenlyEmpty) switch
@@ -81,7 +77,19 @@ internal sealed class SourceCheck
         }
 
         _history = now;
-        _gaps = gaps;
+        _gaps = gaps ?? 0;
         return null;
+    }
+
+    // Returns null unless the import follows the source.
+    private async Task<long?> CountGapsAsync()
+    {
+        if (_changes is null)
+        {
+            return null;
+        }
+
+        await _changes.CatchUpAsync();
+        return _changes.Gaps;
     }
 }
