@@ -73,7 +73,7 @@ public sealed class EventsTests
         await primary.Http.PutUntilDoneAsync("key", "2", cluster.Tails);
         primary.Kill();
         await WaitForAsync(cluster, own.Http, "no-masters", "");
-        await Task.Delay(TimeSpan.FromSeconds(2)); // a shorter outage counts as a failover
+        await Task.Delay(TimeSpan.FromSeconds(2), TimeProvider.System); // a shorter outage counts as a failover
 
         DateTimeOffset beforeReturn = TimeProvider.System.GetUtcNow();
         primary.Start();
