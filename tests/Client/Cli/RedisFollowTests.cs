@@ -174,11 +174,19 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime
         });
     }
 
+    [Fact]
+    public async Task A_source_that_is_empty_without_a_counted_flush_destroys_nothing()
+    {
+        using Wire source = await Wire.ConnectAsync(_redis.Port);
+        await AssertLossDestroysNothingAsync(source, _redis.Port, "has lost all its keys", () =>
+            source.SendAsync("MULTI", "FLUSHALL", "CONFIG RESETSTAT", "EXEC") // as a server that counts no commands
+        );
+    }
+
     [Theory]
     [InlineData("FLUSHALL")]
     [InlineData("FLUSHDB", "RPUSH queue new")]
     [InlineData("CLIENT KILL TYPE pubsub", "FLUSHALL", "SET new 1")]
-    [InlineData("MULTI", "FLUSHALL", "CONFIG RESETSTAT", "EXEC")] // as a server that counts no commands
     [InlineData("MULTI", "FLUSHALL", "CONFIG RESETSTAT", "SET new 1", "EXEC")]
     public async Task A_flush_of_all_keys_during_a_round_destroys_nothing(params string[] commands)
     {
