@@ -83,9 +83,9 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
     public async Task Gateways_cannot_make_the_calls_of_nodes_or_of_operators_of_orleans()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
+        MasterView view = await nodes.ElectAsync();
         Assert.Equal(WriteOutcome.Created, (await nodes.Nodes[0].WriteAsync(new Write("key", [1]))).Outcome);
         string name = nodes.Nodes[1].Name;
-        MasterView view = nodes.Nodes[0].KnownView!;
         IMasterRegistryGrain registry = nodes.Client.GetGrain<IMasterRegistryGrain>(0);
         IPeerGrain peer = nodes.Client.GetGrain<IPeerGrain>(name);
         Func<Task>[] attacks =

@@ -2,7 +2,6 @@ using Diststore.Contracts;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Model.Writes;
 using Diststore.Grains.Events;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
@@ -18,8 +17,7 @@ public sealed class ClusterEventsTests(ITestOutputHelper output)
     public async Task An_event_is_known_on_all_nodes_and_after_each_of_them_was_replaced()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output);
-        await nodes.Nodes[0].WriteAsync(new Write("key", [1]));
-        MasterView view = await nodes.TwoMastersAsync();
+        MasterView view = await nodes.ElectAsync();
         (string former, string next) = (view.Primary.Name, view.Other!.Name);
         Assert.True((await nodes.Named(next).Admin.StepDownAsync(former)).IsDone);
         ClusterEvent change = await EventAsync(nodes.Silos[0], "handed-over");

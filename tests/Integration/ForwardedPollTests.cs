@@ -11,8 +11,7 @@ public sealed class ForwardedPollTests(ITestOutputHelper output)
     public async Task The_poll_goes_from_a_gateway_through_a_node_to_the_primary()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
-        await nodes.Nodes[0].WriteAsync(Transaction.Of(new Write("first", [1]))); // makes it the primary
-        await nodes.TwoMastersAsync();
+        await nodes.ElectAsync();
         INodeGrain secondary = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[1].Name);
         TimeSpan wait = GatewayInvalidationRequest.MaxWait;
         var request = new GatewayInvalidationRequest(default, Since: null, wait, wait, default, IsForPrimary: true);

@@ -38,8 +38,7 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
                 await call.Invoke();
             })
         );
-        await nodes.Nodes[0].WriteAsync(new Write("first", [1])); // makes it the primary
-        await nodes.TwoMastersAsync();
+        await nodes.ElectAsync();
         using var clientGone = new CancellationTokenSource();
         INodeGrain other = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[1].Name);
         Task<WriteResult> write = other.WriteAsync(new Write("key", [1]).AsRequest(), clientGone.Token);
@@ -56,10 +55,9 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
     public async Task The_lifetime_of_an_idempotency_key_reaches_the_primary_from_a_gateway_and_from_another_node()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
-        await nodes.Nodes[0].WriteAsync(new Write("first", [1])); // makes it the primary
+        await nodes.ElectAsync();
         foreach (Node node in nodes.Nodes)
         {
-            await node.WriteAsync(new Write("next", [1])); // waits until this node knows the primary
             var token = new IdempotencyToken(
                 SystemKeys.IdempotencyRecord(SHA256.HashData(Encoding.UTF8.GetBytes(node.Name))),
                 new byte[32],
@@ -97,8 +95,7 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
             configure: silo => silo.AddIncomingGrainCallFilter(RecordAsync),
             maxValueBytes: ValueBytes
         );
-        await nodes.Nodes[0].WriteAsync(new Write("first", [1])); // makes it the primary
-        await nodes.TwoMastersAsync();
+        await nodes.ElectAsync();
         await using TestGateway gateway = await TestGateway.StartAsync(nodes);
         using IDisposable route = await gateway.UseOnlyAsync(nodes.Nodes[1].Name);
         using Wire client = await Wire.ConnectAsync(gateway.RedisPort);

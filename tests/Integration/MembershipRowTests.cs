@@ -41,8 +41,7 @@ public sealed class MembershipRowTests(ITestOutputHelper output)
     public async Task A_killed_master_is_declared_dead_although_only_nodes_of_a_lower_rank_monitor_it()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output, 4);
-        await TestNodes.PutAsync(nodes.Nodes[0], "key", "1");
-        MasterView view = await nodes.TwoMastersAsync();
+        MasterView view = await nodes.ElectAsync();
         IServiceProvider peer = nodes.Silos.Single(silo => silo.Name == view.Primary.Name).SiloHost.Services;
         SiloAddress killed = nodes.Silos.Single(silo => silo.Name == view.Other!.Name).SiloAddress;
 

@@ -26,8 +26,7 @@ public sealed class MulticastTests(ITestOutputHelper output)
     {
         MulticastProbe.SkipWithoutMulticast();
         await using TestNodes nodes = await TestNodes.StartAsync(output, 4, Patient);
-        await TestNodes.PutAsync(nodes.Nodes[0], "first", "value");
-        MasterView view = await nodes.TwoMastersAsync();
+        MasterView view = await nodes.ElectAsync();
         Node[] cacheNodes = await nodes.CacheNodesAsync(view);
         Node holder = cacheNodes[0];
         Node asker = cacheNodes[1];
@@ -60,8 +59,7 @@ public sealed class MulticastTests(ITestOutputHelper output)
     {
         MulticastProbe.SkipWithoutMulticast();
         await using TestNodes nodes = await TestNodes.StartAsync(output, 4, Patient);
-        await TestNodes.PutAsync(nodes.Nodes[0], "first", "value");
-        Node[] cacheNodes = await nodes.CacheNodesAsync(await nodes.TwoMastersAsync());
+        Node[] cacheNodes = await nodes.CacheNodesAsync(await nodes.ElectAsync());
         Node holder = cacheNodes[0];
         Node asker = cacheNodes[1];
         await holder.Calls.Entries.PutLocalAsync("key", [1], contentType: null);

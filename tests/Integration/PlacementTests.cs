@@ -52,8 +52,7 @@ public sealed class PlacementTests(ITestOutputHelper output)
     public async Task The_registry_moves_to_the_node_without_a_role()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output);
-        await nodes.Nodes[0].WriteAsync(new Write("key", [1]));
-        MasterView view = await nodes.TwoMastersAsync();
+        MasterView view = await nodes.ElectAsync();
         await WaitForRegistryApartAsync(nodes);
 
         // The node with the registry takes the secondary's place.
@@ -153,6 +152,7 @@ public sealed class PlacementTests(ITestOutputHelper output)
     public async Task A_snapshot_of_several_messages_is_consistent()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output);
+        await nodes.ElectAsync();
         string[] keys = [.. Enumerable.Range(0, 5).Select(static i => $"k{i}"), "none"];
         for (int i = 0; i < 5; i++)
         {

@@ -45,7 +45,6 @@ public sealed class ReaderCrowdTests(ITestOutputHelper output)
         await using TestNodes nodes = await StartAsync(static result =>
             (result as ReadResult[])?.Select(static read => read.Entry)
         );
-        await nodes.TwoMastersAsync();
         await using TestGateway gateway = await TestGateway.StartAsync(
             nodes,
             ("LocalCache:MaxBytes", "16MiB"),
@@ -61,7 +60,7 @@ public sealed class ReaderCrowdTests(ITestOutputHelper output)
         TestNodes nodes = await TestNodes.StartAsync(output, 3, settings, silo =>
             silo.AddIncomingGrainCallFilter(TransferAsync)
         );
-        await TestNodes.PutAsync(nodes.Nodes[0], "first", "");
+        await nodes.ElectAsync();
         return nodes;
 
         async Task TransferAsync(IIncomingGrainCallContext call)

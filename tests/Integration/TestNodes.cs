@@ -145,6 +145,19 @@ internal sealed class TestNodes : IAsyncDisposable
     /// <summary>Stops a node in an orderly way.</summary>
     public Task StopAsync(string name) => _cluster.StopSiloAsync(_cluster.Silos.Single(silo => silo.Name == name));
 
+    /// <summary>
+    /// Makes the first node the primary by writing the key <c>first</c>, and waits until the view no longer changes.
+    /// Before that, a node may refuse a request, which only the senders of a process would repeat.
+    /// </summary>
+    public async Task<MasterView> ElectAsync()
+    {
+        await PutAsync(Nodes[0], "first", "value");
+        MasterView view = await TwoMastersAsync();
+        await Eventually.TrueAsync(() => Nodes.All(node => node.KnownView?.Epoch >= view.Epoch));
+        await PutAsync(Nodes[0], "first", "value"); // acknowledged once both masters act in that view
+        return view;
+    }
+
     /// <summary>Waits for two live masters in sync.</summary>
     public async Task<MasterView> TwoMastersAsync()
     {
