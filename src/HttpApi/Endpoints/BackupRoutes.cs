@@ -1,4 +1,5 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Server.Access;
@@ -61,18 +62,26 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
 
     private async Task StreamAsync(HttpContext context, Reply<Guid> start)
     {
+        BackupPart part = await ReadNextAsync();
+        if (part.Bytes is null)
+        {
+            const string Detail = "the backup has failed at its start; try again";
+            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.ReadUnavailable, Detail, start.Node);
+            return;
+        }
+
         context.Response.ContentType = "application/octet-stream";
         ResponseWriter.SetSandboxHeaders(context.Response.Headers);
         context.Response.Headers.ContentDisposition = "attachment; filename=\"diststore.backup\"";
         NodeHeaders.Set(context.Response.Headers, start.Node);
 
         // An empty part ends the backup.
-        while (await nodes.ReadBackupAsync(start.Node, start.Value, context.RequestAborted) is { Bytes: not [] } part)
+        for (; part.Bytes is not []; part = await ReadNextAsync())
         {
             if (part.Bytes is not { } bytes)
             {
-                // The backup has failed, but the status 200 may have been sent already. A broken connection tells the
-                // client that the backup is incomplete.
+                // The backup has failed, but the status 200 is sent already. A broken connection tells the client
+                // that the backup is incomplete.
                 context.Abort();
                 return;
             }
@@ -89,5 +98,7 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
                 return;
             }
         }
+
+        ValueTask<BackupPart> ReadNextAsync() => nodes.ReadBackupAsync(start.Node, start.Value, context.RequestAborted);
     }
 }

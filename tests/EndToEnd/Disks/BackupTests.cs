@@ -153,7 +153,7 @@ public sealed class BackupTests
                 Answer taken = await HttpCalls.SteadyAsync(() =>
                     gateway.SendAsync(HttpMethod.Post, "/v1/cluster/backup")
                 );
-                Assert.Equal(200, taken.Status);
+                Assert.True(taken.Status == 200, $"{taken}\n{cluster.Tails()}");
                 return Acknowledged() > before
                     ? (taken, null)
                     : (null, "nothing was written while the backup was taken");

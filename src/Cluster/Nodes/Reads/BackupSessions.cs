@@ -31,7 +31,7 @@ internal sealed class BackupSessions(NodeContext context)
     /// <summary>Returns the id of a new backup.</summary>
     public Reply<Guid> Start()
     {
-        if (_openSessions.Count >= MaxOpen)
+        if (_openSessions.Count >= MaxOpen && !TryEndOldestUnread())
         {
             return Refusal.Busy("too many backups are running; try again later");
         }
@@ -59,6 +59,7 @@ internal sealed class BackupSessions(NodeContext context)
         }
 
         session.LastReadAt = context.Timestamp;
+        session.HasReader = true;
         try
         {
             byte[] bytes = await ReadPartAsync(session.Pipe.Reader);
@@ -98,6 +99,11 @@ internal sealed class BackupSessions(NodeContext context)
         reader.AdvanceTo(read.Buffer.GetPosition(bytes.Length));
         return bytes;
     }
+
+    // A caller that gets no reply in time starts again, and nobody ever reads or ends its first backup.
+    private bool TryEndOldestUnread() =>
+        _openSessions.Values.Where(static open => !open.HasReader).MinBy(static open => open.LastReadAt) is { } oldest
+        && End(oldest.Id);
 
     private async Task WriteBackupToPipeAsync(Session session)
     {
@@ -151,6 +157,8 @@ internal sealed class BackupSessions(NodeContext context)
         public Guid Id => id;
 
         public long LastReadAt { get; set; } = lastReadAt;
+
+        public bool HasReader { get; set; }
 
         public CancellationTokenRegistration StopRegistration { get; set; }
 

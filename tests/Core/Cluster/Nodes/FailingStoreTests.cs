@@ -164,7 +164,7 @@ public sealed class FailingStoreTests : IAsyncLifetime
         for (int i = 0; i < BackupSessions.MaxOpen; i++)
         {
             start = await _node.Calls.Admin.StartOwnBackupAsync();
-            Assert.Null(start.Refusal);
+            Assert.NotEmpty((await _node.Calls.Admin.ReadBackupAsync(start.Value)).Bytes!);
         }
 
         Assert.Equal(RefusalCode.Busy, (await _node.Calls.Admin.StartOwnBackupAsync()).Refusal?.Code);
@@ -172,6 +172,23 @@ public sealed class FailingStoreTests : IAsyncLifetime
         await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(60));
         Assert.Null((await _node.Calls.Admin.StartOwnBackupAsync()).Refusal);
         Assert.False(await _node.Calls.Admin.EndBackupAsync(start.Value));
+    }
+
+    // A caller that got no reply in time starts again, and never learns the id of its first backup.
+    [Fact]
+    public async Task Backups_that_nobody_has_read_make_room_for_a_new_one()
+    {
+        INodeAdmin admin = _node.Calls.Admin;
+        Guid running = (await admin.StartOwnBackupAsync()).Value;
+        Assert.NotEmpty((await admin.ReadBackupAsync(running)).Bytes!);
+        Guid lost = (await admin.StartOwnBackupAsync()).Value;
+
+        Reply<Guid> repeated = await admin.StartOwnBackupAsync();
+
+        Assert.Null(repeated.Refusal);
+        Assert.NotEmpty((await admin.ReadBackupAsync(repeated.Value)).Bytes!);
+        Assert.Null((await admin.ReadBackupAsync(lost)).Bytes);
+        Assert.True(await admin.EndBackupAsync(running));
     }
 
     private Task<WriteResult> WriteAsync(string key) => _node.WriteAsync(new Write(key, [1])).AsTask();

@@ -37,6 +37,16 @@ public sealed class BackupTests
     }
 
     [Fact]
+    public async Task A_backup_that_fails_before_its_first_part_is_refused()
+    {
+        await using var server = await TestServer.StartAsync();
+        server.Store.BackupParts = new Queue<byte[]>([null!]);
+
+        Assert.Equal(503, (await server.SendAsync("POST", "/v1/cluster/backup")).Status);
+        await server.Store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(60));
+    }
+
+    [Fact]
     public async Task A_report_that_no_node_records_is_refused()
     {
         await using var server = await TestServer.StartAsync();
