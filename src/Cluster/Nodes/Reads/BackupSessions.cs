@@ -22,7 +22,7 @@ internal sealed class BackupSessions(NodeContext context)
 
     // Longer than the time that the HTTP API gives a client to read one part.
     private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(150);
-    private static readonly TimeSpan DiskCheckPeriod = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(100);
 
     private readonly Dictionary<Guid, Session> _openSessions = [];
 
@@ -42,8 +42,7 @@ internal sealed class BackupSessions(NodeContext context)
         // An open backup keeps the store from closing, so the backup must end when the node stops.
         session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session.Id), state: null);
         context.Supervise(WriteBackupToPipeAsync(session));
-        context.Supervise(EndWhenIdleAsync(session));
-        context.Supervise(EndWhenDiskFillsAsync(session));
+        context.Supervise(EndWhenIdleOrDiskFillsAsync(session));
         return session.Id;
     }
 
@@ -125,27 +124,19 @@ internal sealed class BackupSessions(NodeContext context)
         }
     }
 
-    private async Task EndWhenIdleAsync(Session session)
+    // The snapshot of a backup keeps all values that are overwritten meanwhile. So the store could fill its own disk,
+    // and never compact again. A backup that begins on a full disk goes on, because it may have to rescue the data.
+    private async Task EndWhenIdleOrDiskFillsAsync(Session session)
     {
+        bool hadRoom = context.Store.RecentSpace != DiskSpace.Full;
         while (_openSessions.ContainsKey(session.Id))
         {
-            await context.Delay(IdleLimit);
+            await context.Delay(CheckPeriod);
             if (context.TimeSince(session.LastReadAt) >= IdleLimit)
             {
                 End(session.Id);
             }
-        }
-    }
-
-    // The snapshot of a backup keeps all values that are overwritten meanwhile. So the store could fill its own disk,
-    // and never compact again. A backup that begins on a full disk goes on, because it may have to rescue the data.
-    private async Task EndWhenDiskFillsAsync(Session session)
-    {
-        bool hadRoom = context.Store.RecentSpace != DiskSpace.Full;
-        while (hadRoom && _openSessions.ContainsKey(session.Id))
-        {
-            await context.Delay(DiskCheckPeriod);
-            if (context.Store.RecentSpace == DiskSpace.Full && End(session.Id))
+            else if (hadRoom && context.Store.RecentSpace == DiskSpace.Full && End(session.Id))
             {
                 context.Log.BackupFailed("this node's disk has filled up; free space, and start the backup again");
             }

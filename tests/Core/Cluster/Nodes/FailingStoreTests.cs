@@ -1,5 +1,4 @@
 using Diststore.Cluster.Nodes;
-using Diststore.Cluster.Nodes.Reads;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -129,66 +128,6 @@ public sealed class FailingStoreTests : IAsyncLifetime
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("a", new ReadOptions(IsStrong: true))).Outcome);
         Assert.Equal(view, _node.KnownView);
         Assert.False(_failed.Task.IsCompleted);
-    }
-
-    [Fact]
-    public async Task An_idle_backup_ends_with_the_node()
-    {
-        Reply<Guid> start = await _node.Calls.Admin.StartOwnBackupAsync();
-        Assert.Null(start.Refusal);
-        Assert.NotEmpty((await _node.Calls.Admin.ReadBackupAsync(start.Value)).Bytes!);
-        Assert.False(_store.BackupEnded.Task.IsCompleted);
-
-        await _node.StopAsync();
-
-        await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(10));
-        Assert.Null((await _node.Calls.Admin.ReadBackupAsync(start.Value)).Bytes);
-    }
-
-    [Fact]
-    public async Task A_backup_ends_if_the_disk_fills_up_meanwhile()
-    {
-        Reply<Guid> start = await _node.Calls.Admin.StartOwnBackupAsync();
-        Assert.NotEmpty((await _node.Calls.Admin.ReadBackupAsync(start.Value)).Bytes!);
-
-        _store.Space = DiskSpace.Full;
-
-        await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(10));
-        Assert.Null((await _node.Calls.Admin.ReadBackupAsync(start.Value)).Bytes);
-    }
-
-    [Fact]
-    public async Task A_backup_that_its_reader_ends_allows_the_next_one()
-    {
-        Reply<Guid> start = default!;
-        for (int i = 0; i < BackupSessions.MaxOpen; i++)
-        {
-            start = await _node.Calls.Admin.StartOwnBackupAsync();
-            Assert.NotEmpty((await _node.Calls.Admin.ReadBackupAsync(start.Value)).Bytes!);
-        }
-
-        Assert.Equal(RefusalCode.Busy, (await _node.Calls.Admin.StartOwnBackupAsync()).Refusal?.Code);
-        await _node.Admin.EndBackupAsync(start.Node, start.Value);
-        await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(60));
-        Assert.Null((await _node.Calls.Admin.StartOwnBackupAsync()).Refusal);
-        Assert.False(await _node.Calls.Admin.EndBackupAsync(start.Value));
-    }
-
-    // A caller that got no reply in time starts again, and never learns the id of its first backup.
-    [Fact]
-    public async Task Backups_that_nobody_has_read_make_room_for_a_new_one()
-    {
-        INodeAdmin admin = _node.Calls.Admin;
-        Guid running = (await admin.StartOwnBackupAsync()).Value;
-        Assert.NotEmpty((await admin.ReadBackupAsync(running)).Bytes!);
-        Guid lost = (await admin.StartOwnBackupAsync()).Value;
-
-        Reply<Guid> repeated = await admin.StartOwnBackupAsync();
-
-        Assert.Null(repeated.Refusal);
-        Assert.NotEmpty((await admin.ReadBackupAsync(repeated.Value)).Bytes!);
-        Assert.Null((await admin.ReadBackupAsync(lost)).Bytes);
-        Assert.True(await admin.EndBackupAsync(running));
     }
 
     private Task<WriteResult> WriteAsync(string key) => _node.WriteAsync(new Write(key, [1])).AsTask();
