@@ -80,10 +80,10 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
     [InlineData(NodeRole.Secondary)]
     public async Task Check_names_a_master_that_seldom_runs_and_its_advice_restores_the_rate(NodeRole role)
     {
-        await using SickCluster cluster = await SickCluster.StartAsync(output);
+        // The node may get no CPU between several stalls. With this setting, it is lost only after 900 ms of silence.
+        await using SickCluster cluster = await SickCluster.StartAsync(output, "Masters:ReplyTimeout=00:00:02");
         double healthyRate = await cluster.MeasureRateAsync();
 
-        // The node may get no CPU between two stalls. Together they must stay below the 450 ms after which it is lost.
         await SickCluster.StallAsync(
             cluster[role],
             stall: TimeSpan.FromMilliseconds(200),
