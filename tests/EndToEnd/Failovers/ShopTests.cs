@@ -176,7 +176,10 @@ public sealed partial class ShopTests(ITestOutputHelper output)
         int[] targets = [.. shoppers.Select(static shopper => shopper.Added + PiecesPerPhase)];
         foreach ((int i, Shopper shopper) in shoppers.Index())
         {
-            await Eventually.TrueAsync(() => shopper.Added >= targets[i] || shopping[i].IsCompleted, tails);
+            await Eventually.TrueAsync(
+                () => shopper.Added >= targets[i] || shopping[i].IsCompleted,
+                () => $"{string.Join<Shopper>('\n', shoppers)}\n{tails()}"
+            );
         }
     }
 
@@ -222,6 +225,9 @@ public sealed partial class ShopTests(ITestOutputHelper output)
 
         /// <summary>The longest time between two acknowledged pieces at the same instance.</summary>
         public TimeSpan LongestGap { get; private set; }
+
+        public override string ToString() =>
+            $"{GetType().Name}: {Added} added, {Failed} failed, longest gap {LongestGap.TotalSeconds:0.0} s";
 
         public async Task RunAsync(Uri[] shops, CancellationToken stop)
         {
