@@ -58,6 +58,7 @@ public sealed partial class ShopTests(ITestOutputHelper output)
 
         await using Browser browser = await Browser.StartAsync();
         IPage page = await browser.OpenAsync(shops[0].ToString());
+        page.SetDefaultTimeout((float)Eventually.Timeout.TotalMilliseconds / 2); // so that a failure names the browser's step
         await page.ClickAsync("form[action='/cart/teapot'] button");
         await page.GotoAsync(shops[1].ToString());
         Assert.Equal("1", await page.TextContentAsync("#teapot"));
@@ -291,12 +292,19 @@ public sealed partial class ShopTests(ITestOutputHelper output)
 
         protected override async Task<bool> AddAsync(Uri shop)
         {
+            await page.EvaluateAsync("window.isFormerPage = true");
             IResponse response = await page.RunAndWaitForResponseAsync(
                 () => page.ClickAsync($"form[action='/cart/{Product}'] button"),
                 static response => response.Request.Method == "POST"
             );
-            await page.WaitForLoadStateAsync();
-            return response.Status == (int)HttpStatusCode.Redirect;
+            if (response.Status != (int)HttpStatusCode.Redirect)
+            {
+                return false;
+            }
+
+            // The next navigation must not overlap with that of the redirect.
+            await page.WaitForFunctionAsync("!window.isFormerPage && document.readyState === 'complete'");
+            return true;
         }
     }
 
