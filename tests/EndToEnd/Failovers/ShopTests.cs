@@ -59,7 +59,7 @@ public sealed partial class ShopTests(ITestOutputHelper output)
         await using Browser browser = await Browser.StartAsync();
         IPage page = await browser.OpenAsync(shops[0].ToString());
         page.SetDefaultTimeout((float)Eventually.Timeout.TotalMilliseconds / 2); // so that a failure names the browser's step
-        await page.ClickAsync("form[action='/cart/teapot'] button");
+        Assert.True(await AddInBrowserAsync(page, "teapot"));
         await page.GotoAsync(shops[1].ToString());
         Assert.Equal("1", await page.TextContentAsync("#teapot"));
         Assert.Equal("Free delivery", await page.TextContentAsync(".banner"));
@@ -170,6 +170,24 @@ public sealed partial class ShopTests(ITestOutputHelper output)
             );
             Assert.Equal(expected, response.StatusCode);
         }
+    }
+
+    // Returns true if the shop acknowledged the piece.
+    private static async Task<bool> AddInBrowserAsync(IPage page, string product)
+    {
+        await page.EvaluateAsync("window.isFormerPage = true");
+        IResponse response = await page.RunAndWaitForResponseAsync(
+            () => page.ClickAsync($"form[action='/cart/{product}'] button"),
+            static response => response.Request.Method == "POST"
+        );
+        if (response.Status != (int)HttpStatusCode.Redirect)
+        {
+            return false;
+        }
+
+        // The next navigation must not overlap with that of the redirect.
+        await page.WaitForFunctionAsync("!window.isFormerPage && document.readyState === 'complete'");
+        return true;
     }
 
     private static async Task WaitForPiecesAsync(Shopper[] shoppers, Task[] shopping, Func<string> tails)
@@ -290,22 +308,7 @@ public sealed partial class ShopTests(ITestOutputHelper output)
             return await page.InnerTextAsync($"#{Product}");
         }
 
-        protected override async Task<bool> AddAsync(Uri shop)
-        {
-            await page.EvaluateAsync("window.isFormerPage = true");
-            IResponse response = await page.RunAndWaitForResponseAsync(
-                () => page.ClickAsync($"form[action='/cart/{Product}'] button"),
-                static response => response.Request.Method == "POST"
-            );
-            if (response.Status != (int)HttpStatusCode.Redirect)
-            {
-                return false;
-            }
-
-            // The next navigation must not overlap with that of the redirect.
-            await page.WaitForFunctionAsync("!window.isFormerPage && document.readyState === 'complete'");
-            return true;
-        }
+        protected override Task<bool> AddAsync(Uri shop) => AddInBrowserAsync(page, Product);
     }
 
     // Sends far more requests than a browser, so that some are under way when the primary is killed.
