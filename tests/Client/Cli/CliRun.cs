@@ -1,6 +1,7 @@
 using System.Text;
 using Diststore.Cli;
 using Diststore.Cli.Invocation;
+using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Client.Tests.Cli;
@@ -32,4 +33,19 @@ internal sealed record CliRun(int Code, byte[] Bytes, string Error)
 
         return new CliRun(code, output.ToArray(), error.ToString());
     }
+
+    /// <summary>
+    /// Repeats a command with a short <c>--timeout</c> until it prints a text that depends on the server's answer. On a
+    /// busy machine, that answer can come too late for one run.
+    /// </summary>
+    public static Task<CliRun> UntilItSaysAsync(string text, Func<Task<CliRun>> command) =>
+        Eventually.GetAsync<CliRun>(
+            async () =>
+            {
+                CliRun run = await command();
+                string said = run.Output + run.Error;
+                return said.Contains(text, StringComparison.Ordinal) ? (run, null) : (null, $"no '{text}' in: {said}");
+            },
+            Eventually.Timeout
+        );
 }

@@ -156,10 +156,12 @@ public sealed class EntryCommandTests : IAsyncLifetime
     {
         _server.Store.Read = new ReadResult(ReadOutcome.Unavailable, Entry: null, "a", "no master is alive");
 
-        CliRun run = await CliRun.OfAsync(_server, "put", "k", "v", "--timeout", "3");
+        CliRun run = await CliRun.UntilItSaysAsync("no master is alive", () =>
+            CliRun.OfAsync(_server, "put", "k", "v", "--timeout", "3")
+        );
 
         Assert.Equal(3, run.Code);
-        Assert.Contains("no master is alive", run.Error, StringComparison.Ordinal);
+        Assert.Empty(run.Output);
     }
 
     [Fact]

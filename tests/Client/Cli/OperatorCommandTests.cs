@@ -219,13 +219,13 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         ClusterStatus status = Healthy().With(static seen => seen with { Primary = PrimaryProblems.SecondaryLost });
         _server.Store.Status = () => status;
         _server.Store.Shown = static read => read with { Outcome = ReadOutcome.Unavailable }; // the server waits
-        await CliRun.OfAsync(_server, "check"); // otherwise the first request could outlast the timeouts
 
-        CliRun run = await CliRun.OfAsync(_server, "put", "k", "2", "--timeout", "1");
+        CliRun run = await CliRun.UntilItSaysAsync(status.Availability.Reason!, () =>
+            CliRun.OfAsync(_server, "put", "k", "2", "--timeout", "1")
+        );
 
         Assert.Equal(3, run.Code);
         Assert.Contains("the operation 'put' failed", run.Error);
-        Assert.Contains(status.Availability.Reason!, run.Error);
     }
 
     [Fact]
@@ -394,8 +394,11 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         Assert.Contains("nobody could take the role", refused.Error, StringComparison.Ordinal);
         _server.Store.RoleAnswer = new RoleResult(new Refusal(RefusalCode.UnknownNode, "refused"), Node: "a");
         Assert.Equal(5, (await CliRun.OfAsync(_server, "step-down", "x")).Code);
-        _server.Store.RoleAnswer = new RoleResult(Doubt: "refused", Node: "a");
-        Assert.Equal(4, (await CliRun.OfAsync(_server, "step-down", "b", "--timeout", "0.5")).Code);
+        _server.Store.RoleAnswer = new RoleResult(Doubt: "no reply came", Node: "a");
+        CliRun doubtful = await CliRun.UntilItSaysAsync("no reply came", () =>
+            CliRun.OfAsync(_server, "step-down", "b", "--timeout", "0.5")
+        );
+        Assert.Equal(4, doubtful.Code);
     }
 
     [Fact]

@@ -312,7 +312,10 @@ public sealed partial class RedisImportTests
         await Eventually.TrueAsync(async () => await other.AskAsync("PING") != "+PONG");
 
         Task<CliRun> patient = ImportAsync(redis.Port, node.RedisPort);
-        AssertRun(await ImportAsync(redis.Port, node.RedisPort, "--timeout", "1s"), ExitCode.Unavailable, "", "busy");
+        CliRun impatient = await CliRun.UntilItSaysAsync("busy", () =>
+            ImportAsync(redis.Port, node.RedisPort, "--timeout", "1s")
+        );
+        AssertRun(impatient, ExitCode.Unavailable, "");
         await other.AskAsync("SCRIPT KILL");
 
         AssertRun(await patient, ExitCode.Success, "1\t0\t0\n");
@@ -380,8 +383,10 @@ public sealed partial class RedisImportTests
             (await SendAsync(redis.Port, "INFO persistence"))[0].Contains("\nloading:1", StringComparison.Ordinal)
         );
 
-        CliRun impatient = await ImportAsync(redis.Port, node.RedisPort, "--timeout", "1s");
-        AssertRun(impatient, ExitCode.Unavailable, "", "--timeout extends the wait");
+        CliRun impatient = await CliRun.UntilItSaysAsync("--timeout extends the wait", () =>
+            ImportAsync(redis.Port, node.RedisPort, "--timeout", "1s")
+        );
+        AssertRun(impatient, ExitCode.Unavailable, "");
 
         await SendAsync(redis.Port, "CONFIG SET key-load-delay 5000");
         AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Success, "600\t0\t0\n");

@@ -359,26 +359,35 @@ public sealed class SetupCommandTests : IDisposable
     {
         await InitAsync();
         using var plain = new TcpListener(IPAddress.Parse(A), 8181);
-        using var secure = new TcpListener(IPAddress.Parse(A), 8444);
         plain.Start();
-        secure.Start();
         string forged = CertificateAuthority.Create().Issue("a", A, current: null)!;
         using var certificate = X509Certificate2.CreateFromPem(forged, forged);
 
-        Task<CliRun> check = RunAsync("a", "", "check", "--timeout", "2");
-        using (TcpClient client = await secure.AcceptTcpClientAsync().WaitAsync(Eventually.Timeout))
-        {
-            secure.Stop(); // all further attempts are refused, at each address
-            await using var tls = new SslStream(client.GetStream());
-            await Assert.ThrowsAnyAsync<SystemException>(async () =>
-            {
-                await tls.AuthenticateAsServerAsync(certificate);
-                await tls.ReadExactlyAsync(new byte[1]);
-            });
-        }
+        CliRun run = await CliRun.UntilItSaysAsync("certificate", CheckAsync);
 
-        Assert.Matches($"^CRITICAL: .*https://{A}:8444.*certificate.*ca.pem", (await check).Output);
+        Assert.Matches($"^CRITICAL: .*https://{A}:8444.*certificate.*ca.pem", run.Output);
         Assert.False(plain.Pending());
+
+        async Task<CliRun> CheckAsync()
+        {
+            using var secure = new TcpListener(IPAddress.Parse(A), 8444);
+            secure.Start();
+            Task<CliRun> check = RunAsync("a", "", "check", "--timeout", "2");
+            Task<TcpClient> accepting = secure.AcceptTcpClientAsync();
+            if (await Task.WhenAny(accepting, check) == accepting)
+            {
+                using TcpClient client = await accepting;
+                secure.Stop(); // all further attempts are refused, at each address
+                await using var tls = new SslStream(client.GetStream());
+                await Assert.ThrowsAnyAsync<SystemException>(async () =>
+                {
+                    await tls.AuthenticateAsServerAsync(certificate);
+                    await tls.ReadExactlyAsync(new byte[1]);
+                });
+            }
+
+            return await check;
+        }
     }
 
     [Fact]
