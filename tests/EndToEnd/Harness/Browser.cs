@@ -1,3 +1,4 @@
+using Diststore.Tests.Common;
 using Microsoft.Playwright;
 
 namespace Diststore.EndToEnd.Tests.Harness;
@@ -31,7 +32,7 @@ internal sealed class Browser : IAsyncDisposable
                 await playwright.Chromium.LaunchAsync(
                     new BrowserTypeLaunchOptions
                     {
-                        ExecutablePath = Program,
+                        ExecutablePath = Path.Combine(Programs.Root(), "tests/EndToEnd/Harness/chromium.sh"),
                         Args =
                         [
                             "--no-proxy-server",
