@@ -12,7 +12,18 @@ namespace Diststore.EndToEnd.Tests.Harness;
 /// <param name="Name">Its name.</param>
 /// <param name="Process">The node or gateway that sent it.</param>
 /// <param name="Node">The attribute <c>diststore.node</c>; empty if it is missing.</param>
-internal sealed record Span(string Trace, string Id, string Parent, string Name, string Process, string Node);
+/// <param name="Start">When it began, since 1970.</param>
+/// <param name="End">When it ended, since 1970.</param>
+internal sealed record Span(
+    string Trace,
+    string Id,
+    string Parent,
+    string Name,
+    string Process,
+    string Node,
+    TimeSpan Start,
+    TimeSpan End
+);
 
 /// <summary>Receives traces and logs by OTLP over HTTP, in the binary format of Protocol Buffers.</summary>
 internal sealed class TraceReceiver : IAsyncDisposable
@@ -111,7 +122,9 @@ internal sealed class TraceReceiver : IAsyncDisposable
                         Hex(span, 4),
                         name,
                         process,
-                        Attribute(span, 9, "diststore.node")
+                        Attribute(span, 9, "diststore.node"),
+                        Time(span, 7),
+                        Time(span, 8)
                     )
                 );
             }
@@ -134,6 +147,11 @@ internal sealed class TraceReceiver : IAsyncDisposable
     private static string Hex(byte[] message, int field) =>
         Convert.ToHexStringLower(Fields(message, field).SingleOrDefault() ?? []);
 
+    private static TimeSpan Time(byte[] message, int field) =>
+        TimeSpan.FromTicks(
+            Fields(message, field, static input => input.ReadSFixed64()).Single() / TimeSpan.NanosecondsPerTick
+        );
+
     private static string Text(byte[] bytes) => System.Text.Encoding.UTF8.GetString(bytes);
 
     // A KeyValue has the key in field 1 and an AnyValue in field 2, whose field 1 is a string.
@@ -144,18 +162,18 @@ internal sealed class TraceReceiver : IAsyncDisposable
             .SingleOrDefault()
         ?? "";
 
-    private static List<byte[]> Fields(byte[] message, int field)
+    private static List<byte[]> Fields(byte[] message, int field) =>
+        Fields(message, field, static input => input.ReadBytes().ToByteArray());
+
+    private static List<T> Fields<T>(byte[] message, int field, Func<CodedInputStream, T> read)
     {
-        var found = new List<byte[]>();
+        var found = new List<T>();
         var input = new CodedInputStream(message);
         while (input.ReadTag() is not 0 and var tag)
         {
-            if (
-                WireFormat.GetTagFieldNumber(tag) == field
-                && WireFormat.GetTagWireType(tag) == WireFormat.WireType.LengthDelimited
-            )
+            if (WireFormat.GetTagFieldNumber(tag) == field)
             {
-                found.Add(input.ReadBytes().ToByteArray());
+                found.Add(read(input));
             }
             else
             {

@@ -71,8 +71,7 @@ public sealed class TraceTests
         using var http = new HttpClient { DefaultRequestHeaders = { Host = "xn--" } };
         Assert.Equal(421, (int)(await http.GetAsync(others[0].Http.Url + "/v1/kv/key")).StatusCode);
 
-        // The client's decision not to record holds at all nodes. The loops that the first requests started belong to
-        // no trace.
+        // The client's decision not to record holds at all nodes.
         var quiet = ActivityTraceId.CreateRandom();
         Assert.Equal(
             200,
@@ -80,8 +79,16 @@ public sealed class TraceTests
         );
         await TraceAsync(HttpMethod.Get, "/v1/kv/first", others[1], 200, "GET /v1/kv/{**key}");
         Assert.DoesNotContain(receiver.Spans, span => span.Trace == quiet.ToString());
-        Assert.DoesNotContain(receiver.Spans, static span =>
-            span.Name.EndsWith("GetInvalidationsAsync", StringComparison.Ordinal)
+
+        // A request can cause a poll. But a loop that it has started leaves its trace when it ends.
+        Span[] all = receiver.Spans;
+        Assert.DoesNotContain(all, poll =>
+            poll.Name.EndsWith("GetInvalidationsAsync", StringComparison.Ordinal)
+            && all.Any(parent =>
+                parent.Id == poll.Parent
+                && parent.Process == poll.Process
+                && poll.Start > parent.End + TimeSpan.FromSeconds(1)
+            )
         );
 
         // Logs of the host, and those from before its start.
