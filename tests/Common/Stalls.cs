@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Xunit.Sdk;
 
 namespace Diststore.Tests.Common;
 
@@ -8,6 +9,8 @@ namespace Diststore.Tests.Common;
 /// </summary>
 internal static class Stalls
 {
+    private const int MaxRuns = 3;
+
     private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan Shortest = TimeSpan.FromMilliseconds(300); // nodes miss a probe after that time
     private static readonly TimeSpan ShortestCounted = TimeSpan.FromMilliseconds(100);
@@ -27,6 +30,29 @@ internal static class Stalls
     public static bool WasOneWithin(TimeSpan time) =>
         Stopwatch.GetElapsedTime(Volatile.Read(ref _awakeAt)) > Shortest
         || (Volatile.Read(ref _endedAt) is not 0 and var ended && Stopwatch.GetElapsedTime(ended) < time);
+
+    /// <summary>
+    /// Runs a test that starts a cluster and expects certain roles. If it fails and the machine stood still meanwhile,
+    /// it runs again, because a stall may rightly give a role to another node.
+    /// </summary>
+    public static async Task RepeatIfDisturbedAsync(Func<Task> test)
+    {
+        for (int run = 1; run < MaxRuns; run++)
+        {
+            long began = Stopwatch.GetTimestamp();
+            try
+            {
+                await test();
+                return;
+            }
+            catch (XunitException e) when (WasOneWithin(Stopwatch.GetElapsedTime(began)))
+            {
+                TestContext.Current.TestOutputHelper?.WriteLine($"Run {run} failed, and the machine stood still: {e}");
+            }
+        }
+
+        await test();
+    }
 
     private static void Run()
     {

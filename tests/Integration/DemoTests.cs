@@ -91,26 +91,32 @@ public sealed partial class DemoTests
     {
         Needs.Linux("the program timeout");
         Assert.SkipWhen(Programs.Find("curl") is null, "curl is not installed");
-        using var directory = new TempDirectory();
-        int port = Demo.FreePorts();
-        using ChildProcess demo = Demo.Start(directory, port, nodes: 3);
-        await Demo.WaitForBannerAsync(demo);
-
-        string printed = await RunTourAsync(directory, primaryPort: port, cachePort: port + 2);
-
-        Assert.Contains("\"primary\":\"node-2\"", printed, StringComparison.Ordinal);
-
-        // The tour prints the same if no node answers a who-has query, or if the queries go by unicast.
-        using var cacheNode = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{port + 2}") };
-        await Eventually.TrueAsync("a who-has query is answered", async () =>
+        await Stalls.RepeatIfDisturbedAsync(static async () =>
         {
-            using HttpResponseMessage miss = await cacheNode.GetAsync($"/v1/kv/{Guid.NewGuid()}");
-            return AnswersMetric().IsMatch(await cacheNode.GetStringAsync("/metrics"));
+            using var directory = new TempDirectory();
+            int port = Demo.FreePorts();
+            using ChildProcess demo = Demo.Start(directory, port, nodes: 3);
+            await Demo.WaitForBannerAsync(demo);
+
+            string printed = await RunTourAsync(directory, primaryPort: port, cachePort: port + 2);
+
+            Assert.Contains("\"primary\":\"node-2\"", printed, StringComparison.Ordinal);
+
+            // The tour prints the same if no node answers a who-has query, or if the queries go by unicast.
+            using var cacheNode = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{port + 2}") };
+            await Eventually.TrueAsync("a who-has query is answered", async () =>
+            {
+                using HttpResponseMessage miss = await cacheNode.GetAsync($"/v1/kv/{Guid.NewGuid()}");
+                return AnswersMetric().IsMatch(await cacheNode.GetStringAsync("/metrics"));
+            });
+            string mode = MulticastProbe.Problem is null ? "multicast" : "unicast";
+            await Eventually.TrueAsync($"the queries go by {mode}", async () =>
+                (await cacheNode.GetStringAsync("/v1/cluster")).Contains(
+                    $"\"whoHas\":\"{mode}\"",
+                    StringComparison.Ordinal
+                )
+            );
         });
-        string mode = MulticastProbe.Problem is null ? "multicast" : "unicast";
-        await Eventually.TrueAsync($"the queries go by {mode}", async () =>
-            (await cacheNode.GetStringAsync("/v1/cluster")).Contains($"\"whoHas\":\"{mode}\"", StringComparison.Ordinal)
-        );
     }
 
     [Fact, Trait("Category", "long")]
@@ -120,45 +126,51 @@ public sealed partial class DemoTests
             Programs.Find("curl") is null || Programs.Find("redis-cli") is null,
             "needs curl and redis-cli"
         );
-        using var directory = new TempDirectory();
-        int port = Demo.FreePorts();
-        int redisPort = Ports.Free(3, [IPAddress.Loopback])[0];
-        for (int start = 0; start < 2; start++)
+        await Stalls.RepeatIfDisturbedAsync(static async () =>
         {
-            // The log file is appended to, and would still have the banner of the former start.
-            File.Delete(directory["demo-3.log"]);
-            using ChildProcess demo = Demo.Start(directory, port, nodes: 3, $"--Diststore:Redis:Port={redisPort}");
-            await Demo.WaitForBannerAsync(demo);
-
-            // The tour is for a new cluster. After Ctrl-C and a second start, the nodes may have other roles.
-            if (start == 0)
+            using var directory = new TempDirectory();
+            int port = Demo.FreePorts();
+            int redisPort = Ports.Free(3, [IPAddress.Loopback])[0];
+            for (int start = 0; start < 2; start++)
             {
-                await RunTourAsync(directory, primaryPort: port, cachePort: port + 2);
-            }
+                // The log file is appended to, and would still have the banner of the former start.
+                File.Delete(directory["demo-3.log"]);
+                using ChildProcess demo = Demo.Start(directory, port, nodes: 3, $"--Diststore:Redis:Port={redisPort}");
+                await Demo.WaitForBannerAsync(demo);
 
-            Assert.Equal((0, "hello\n"), await RunAsync($"redis-cli -p {redisPort} GET greeting", directory.Path));
-            demo.Interrupt();
-            Assert.Equal(0, await demo.WaitForExitAsync(Eventually.Timeout));
-        }
+                // The tour is for a new cluster. After Ctrl-C and a second start, the nodes may have other roles.
+                if (start == 0)
+                {
+                    await RunTourAsync(directory, primaryPort: port, cachePort: port + 2);
+                }
+
+                Assert.Equal((0, "hello\n"), await RunAsync($"redis-cli -p {redisPort} GET greeting", directory.Path));
+                demo.Interrupt();
+                Assert.Equal(0, await demo.WaitForExitAsync(Eventually.Timeout));
+            }
+        });
     }
 
     [Fact, Trait("Category", "long")]
     public async Task The_tour_also_works_with_other_ports_if_its_first_node_becomes_the_cache_node()
     {
         Assert.SkipWhen(Programs.Find("curl") is null, "curl is not installed");
-        using var directory = new TempDirectory();
-        int port = Demo.FreePorts();
-        using ChildProcess demo = Demo.Start(directory, port, nodes: 3);
-        await Demo.WaitForBannerAsync(demo);
-        foreach ((int index, int node) in ((int[])[2, 2, 2, 3, 3]).Index())
+        await Stalls.RepeatIfDisturbedAsync(static async () =>
         {
-            string post = $"curl -s -d key=own-{index} -d value=1 http://127.0.0.1:{port + node - 1}/local";
-            Assert.Equal((0, "stored\n"), await RunAsync(post, directory.Path));
-        }
+            using var directory = new TempDirectory();
+            int port = Demo.FreePorts();
+            using ChildProcess demo = Demo.Start(directory, port, nodes: 3);
+            await Demo.WaitForBannerAsync(demo);
+            foreach ((int index, int node) in ((int[])[2, 2, 2, 3, 3]).Index())
+            {
+                string post = $"curl -s -d key=own-{index} -d value=1 http://127.0.0.1:{port + node - 1}/local";
+                Assert.Equal((0, "stored\n"), await RunAsync(post, directory.Path));
+            }
 
-        string printed = await RunTourAsync(directory, primaryPort: port + 1, cachePort: port);
+            string printed = await RunTourAsync(directory, primaryPort: port + 1, cachePort: port);
 
-        Assert.Contains("\"primary\":\"node-3\"", printed, StringComparison.Ordinal);
+            Assert.Contains("\"primary\":\"node-3\"", printed, StringComparison.Ordinal);
+        });
     }
 
     // Returns what the commands after the first post have printed.
