@@ -86,13 +86,14 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
                 return;
             }
 
+            using var deadline = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+            deadline.CancelAfter(ClientTimeout);
             try
             {
-                Task write = context.Response.Body.WriteAsync(bytes, context.RequestAborted).AsTask();
-                await write.WaitAsync(ClientTimeout, context.RequestAborted);
+                await ResponseWriter.SendPiecesAsync(context.Response.BodyWriter, bytes, deadline.Token);
                 context.GetAccount().Sending.End();
             }
-            catch (TimeoutException)
+            catch (OperationCanceledException) when (deadline.IsCancellationRequested)
             {
                 context.Abort();
                 return;

@@ -238,6 +238,24 @@ internal static class ResponseWriter
         return SendShortAsync(context, body, ignoresMemoryLimit);
     }
 
+    /// <summary>Sends long bytes piece by piece, so that each piece that the client reads counts as progress.</summary>
+    public static async Task SendPiecesAsync(
+        PipeWriter writer,
+        ReadOnlyMemory<byte> body,
+        CancellationToken cancellationToken = default
+    )
+    {
+        for (int start = 0; start < body.Length; start += PieceBytes)
+        {
+            int length = Math.Min(PieceBytes, body.Length - start);
+            FlushResult flushed = await writer.WriteAsync(body.Slice(start, length), cancellationToken);
+            if (flushed.IsCompleted)
+            {
+                return; // the client has disconnected
+            }
+        }
+    }
+
     // Waits for a worker before the write. Otherwise that wait would look like a client that does not read.
     private static async Task SendShortOnWorkerAsync(
         HttpContext context,
@@ -265,18 +283,5 @@ internal static class ResponseWriter
         }
 
         return write.AsTask();
-    }
-
-    private static async Task SendPiecesAsync(PipeWriter writer, ReadOnlyMemory<byte> body)
-    {
-        for (int start = 0; start < body.Length; start += PieceBytes)
-        {
-            int length = Math.Min(PieceBytes, body.Length - start);
-            FlushResult flushed = await writer.WriteAsync(body.Slice(start, length));
-            if (flushed.IsCompleted)
-            {
-                return; // the client has disconnected
-            }
-        }
     }
 }
