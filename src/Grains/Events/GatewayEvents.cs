@@ -24,20 +24,21 @@ internal sealed partial class GatewayEvents(
         {
             await Task.Delay(Period, time, stoppingToken);
             GatewayReport[] expired = monitor.Gateways.Expired;
+            DateTimeOffset now = time.GetUtcNow(); // the ages of the reports count until here
             if (expired.Length > 0 && await monitor.FindReportingGatewaysAsync() is { } reporting)
             {
-                Array.ForEach(expired, report => OnExpired(report, reporting));
+                Array.ForEach(expired, report => OnExpired(report, reporting, now));
             }
         }
     }
 
-    private void OnExpired(GatewayReport report, Guid[] reporting)
+    private void OnExpired(GatewayReport report, Guid[] reporting, DateTimeOffset now)
     {
         monitor.Gateways.Remove(report);
         if (!report.IsLeaving && !reporting.Contains(report.Id))
         {
             LogLost(report.Status.Name);
-            events.GatewayLost(report.Status.Name, lastReport: $"{report.Id:N}-{report.Number}");
+            events.GatewayLost(report.Status.Name, lastReport: $"{report.Id:N}-{report.Number}", now - report.Age);
         }
     }
 

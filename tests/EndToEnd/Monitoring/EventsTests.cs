@@ -98,7 +98,11 @@ public sealed class EventsTests
         using GatewayProcess frozen = await cluster.StartGatewayAsync("Node:Name=frozen");
         await WaitForGatewaysAsync("frozen");
         frozen.Process.Pause();
-        await WaitForAsync(cluster, cluster[1].Http, "gateway-lost", "The gateway frozen is lost");
+        DateTimeOffset pausedAt = TimeProvider.System.GetUtcNow();
+        string lost = await WaitForAsync(cluster, cluster[1].Http, "gateway-lost", "The gateway frozen is lost");
+
+        // The event has the time of the last report, and not that at which the report expired, 10 s later.
+        Assert.True(JsonElement.Parse(lost).GetProperty("time").GetDateTimeOffset() < pausedAt.AddSeconds(5), lost);
         await WaitForGatewaysAsync();
 
         frozen.Process.Resume();

@@ -62,14 +62,15 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     /// <summary>
     /// Records that a gateway has fallen silent. <paramref name="lastReport"/> identifies its last report, so the event
-    /// is listed once even if several nodes have that report.
+    /// is listed once even if several nodes have that report. <paramref name="reportedAt"/> dates the event.
     /// </summary>
-    public void GatewayLost(string gateway, string lastReport) =>
+    public void GatewayLost(string gateway, string lastReport, DateTimeOffset reportedAt) =>
         record(
             new("gateway-lost", EventLevel.Bad, $"The gateway {gateway} is lost", "it stopped reporting")
             {
                 SharedId = $"gateway-{lastReport}",
                 Node = gateway,
+                Time = reportedAt,
             }
         );
 
