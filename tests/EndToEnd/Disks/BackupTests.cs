@@ -143,7 +143,11 @@ public sealed class BackupTests
 
         using var stop = new CancellationTokenSource();
         Task writing = Task.WhenAll(writers.Select(writer => writer.RunAsync(stop.Token)));
-        await ReachedAsync(Before);
+        for (int quarters = 1; quarters <= 4; quarters++)
+        {
+            await ReachedAsync(Before * quarters / 4); // a slow machine needs more than one deadline
+        }
+
         await follower.BeginWithListingAsync(gateway, "before the backup");
         (OwnKey, int)[] acknowledged = [.. writers.SelectMany(static writer => writer.AcknowledgedWrites())];
         Answer answer = await Eventually.GetAsync<Answer>(
