@@ -62,11 +62,11 @@ build() {
   # A compiler server of its own. If a server that an earlier build left does not answer, each project waits for it
   # and then starts a new compiler, so the build takes several times as long.
   export SharedCompilationId=${results##*/}.compiler
-  step 5 "restore" dotnet restore Diststore.Orleans.sln -v quiet --force -p:Platform=All -p:CheckAll=true
+  step 3 "restore" dotnet restore Diststore.Orleans.sln -v quiet --force -p:Platform=All -p:CheckAll=true
   # On two cores, the compiler needs a third less time without profiling and with rare, simple garbage collections.
   local compiler=(DOTNET_TieredPGO=0 DOTNET_gcServer=0 DOTNET_gcConcurrent=0 DOTNET_GCgen0size=0x10000000)
   ((${#failures[@]})) ||
-    step 11 "build" env "${compiler[@]}" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:Platform=All -p:CheckAll=true
+    step 14 "build" env "${compiler[@]}" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:Platform=All -p:CheckAll=true
   export DISTSTORE_PROGRAMS=$results/published
   # Without its commit, this node has the version of the built gateway. Otherwise `diststore check` would warn.
   ((${#failures[@]})) ||
