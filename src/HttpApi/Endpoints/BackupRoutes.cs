@@ -3,6 +3,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Server.Access;
+using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Endpoints;
@@ -86,20 +87,22 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
                 return;
             }
 
-            using var deadline = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
-            deadline.CancelAfter(ClientTimeout);
-            try
-            {
-                await ResponseWriter.SendPiecesAsync(context.Response.BodyWriter, bytes, deadline.Token);
-                context.GetAccount().Sending.End();
-            }
-            catch (OperationCanceledException) when (deadline.IsCancellationRequested)
-            {
-                context.Abort();
-                return;
-            }
+            await SendPartAsync(context, bytes);
         }
 
         ValueTask<BackupPart> ReadNextAsync() => nodes.ReadBackupAsync(start.Node, start.Value, context.RequestAborted);
+    }
+
+    private static async Task SendPartAsync(HttpContext context, byte[] bytes)
+    {
+        ClientAccount account = context.GetAccount();
+        using ITimer deadline = account.Budget.Time.CreateTimer(
+            _ => account.Close("it reads a backup too slowly"),
+            state: null,
+            ClientTimeout,
+            Timeout.InfiniteTimeSpan
+        );
+        await ResponseWriter.SendPiecesAsync(context.Response.BodyWriter, bytes, context.RequestAborted);
+        account.Sending.End();
     }
 }

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -38,27 +37,37 @@ public sealed class BackupTests
         Assert.NotEmpty(server.Store.BackupParts);
     }
 
-    [Fact]
-    public async Task A_client_that_keeps_reading_one_part_is_not_stalled()
+    [Theory]
+    [InlineData(119, true)]
+    [InlineData(120, false)]
+    public async Task A_client_that_keeps_reading_has_two_minutes_for_a_part(int seconds, bool isInTime)
     {
-        const int Steps = 8;
+        const int Steps = 4;
         byte[] step = new byte[2 << 20]; // more than the buffers between the server and the client hold
         var time = new TestTime();
         await using var server = await TestServer.StartAsync(time: time);
-        server.Store.BackupParts = new Queue<byte[]>([new byte[Steps * step.Length], "end"u8.ToArray()]);
+        server.Store.BackupParts = new Queue<byte[]>([new byte[(Steps + 1) * step.Length], "end"u8.ToArray()]);
         using var client = new TcpClient { ReceiveBufferSize = 1 << 16 };
         await client.ConnectAsync(IPAddress.Loopback, server.Port);
         NetworkStream stream = client.GetStream();
         await stream.WriteAsync("POST /v1/cluster/backup HTTP/1.0\r\nHost: x\r\nContent-Length: 0\r\n\r\n"u8.ToArray());
 
-        for (int i = 1; i < Steps; i++)
+        for (int i = 0; i < Steps; i++)
         {
             await stream.ReadExactlyAsync(step);
-            time.AdvanceAndFire(ClientAccount.MaxStall * 0.75);
+            time.AdvanceAndFire(TimeSpan.FromSeconds(seconds) / Steps);
         }
 
         using var rest = new StreamReader(stream);
-        Assert.EndsWith("end", await rest.ReadToEndAsync(), StringComparison.Ordinal);
+        if (isInTime)
+        {
+            Assert.EndsWith("end", await rest.ReadToEndAsync(), StringComparison.Ordinal);
+        }
+        else
+        {
+            await server.Store.BackupEnded.Task.WaitAsync(Eventually.Timeout);
+            await Assert.ThrowsAsync<IOException>(rest.ReadToEndAsync);
+        }
     }
 
     [Fact]
