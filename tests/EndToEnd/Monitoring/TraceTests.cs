@@ -80,14 +80,14 @@ public sealed class TraceTests
         await TraceAsync(HttpMethod.Get, "/v1/kv/first", others[1], 200, "GET /v1/kv/{**key}");
         Assert.DoesNotContain(receiver.Spans, span => span.Trace == quiet.ToString());
 
-        // A request can cause a poll. But a loop that it has started leaves its trace when it ends.
+        // A request can cause a poll or a sync. But a loop that it has started leaves its trace when it ends.
         Span[] all = receiver.Spans;
-        Assert.DoesNotContain(all, poll =>
-            poll.Name.EndsWith("GetInvalidationsAsync", StringComparison.Ordinal)
+        Assert.DoesNotContain(all, call =>
+            call.Name.EndsWith("Async", StringComparison.Ordinal)
             && all.Any(parent =>
-                parent.Id == poll.Parent
-                && parent.Process == poll.Process
-                && poll.Start > parent.End + TimeSpan.FromSeconds(1)
+                parent.Id == call.Parent
+                && parent.Process == call.Process
+                && call.Start > parent.End + TimeSpan.FromSeconds(1)
             )
         );
 
