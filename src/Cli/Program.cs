@@ -2,9 +2,9 @@ using Diststore.Cli;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Running;
 
-if (args is [Guard.Argument, string milliseconds, string id])
+if (args is [Guard.Argument, string milliseconds, string idOrMark])
 {
-    return Guard.RunAsync(milliseconds, id).GetAwaiter().GetResult();
+    return Guard.RunAsync(milliseconds, idOrMark).GetAwaiter().GetResult();
 }
 
 using Terminal terminal = Terminal.FromConsole();

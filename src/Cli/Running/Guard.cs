@@ -12,11 +12,18 @@ internal sealed class Guard : IDisposable
     /// <summary>The first argument with which the guard starts this program again.</summary>
     public const string Argument = "--end-command";
 
+    private const string MarkVariable = "DISTSTORE_GUARD";
+
     // The first line is the id of the command. If the input ends before a second line, this program has died. The final
     // kill is for a machine that cannot start it again, such as one without free memory.
-    private const string Script =
-        """trap '' HUP INT TERM; read -r id || exit; read -r _ || { "$@" "$id"; kill -s KILL -- "-$id"; }""";
+    private const string Script = """
+        trap '' HUP INT TERM
+        mark=$1; shift
+        read -r id || exec "$@" "$mark"
+        read -r _ || { "$@" "$id"; kill -s KILL -- "-$id"; }
+        """;
 
+    private readonly string _mark = Guid.NewGuid().ToString();
     private readonly Process _shell;
 
     /// <summary>Starts the guard. <paramref name="time"/> is that of <see cref="ProcessFamily.EndAsync"/>.</summary>
@@ -24,7 +31,7 @@ internal sealed class Guard : IDisposable
     {
         string host = Environment.ProcessPath!;
         string[] self = Path.GetFileName(host) == "dotnet" ? [host, Environment.GetCommandLineArgs()[0]] : [host];
-        string[] arguments = ["-c", Script, "diststore", .. self, Argument, $"{(long)time.TotalMilliseconds}"];
+        string[] arguments = ["-c", Script, "diststore", _mark, .. self, Argument, $"{(long)time.TotalMilliseconds}"];
         _shell = Process.Start(
             new ProcessStartInfo("/bin/sh", arguments)
             {
@@ -36,12 +43,17 @@ internal sealed class Guard : IDisposable
     }
 
     /// <summary>Does the work of a guard whose program has died. Returns the exit code.</summary>
-    public static async Task<int> RunAsync(string milliseconds, string id)
+    public static async Task<int> RunAsync(string milliseconds, string idOrMark)
     {
-        var family = new ProcessFamily(int.Parse(id, CultureInfo.InvariantCulture));
+        ProcessFamily? family = int.TryParse(idOrMark, CultureInfo.InvariantCulture, out int id)
+            ? new ProcessFamily(id)
+            : ProcessFamily.FindByVariable(MarkVariable, idOrMark);
         var time = TimeSpan.FromMilliseconds(int.Parse(milliseconds, CultureInfo.InvariantCulture));
-        return await family.EndAsync(time) ? 0 : 1;
+        return family is null || await family.EndAsync(time) ? 0 : 1;
     }
+
+    /// <summary>Marks the command, so that the guard finds it if this program dies before <see cref="Watch"/>.</summary>
+    public void Mark(ProcessStartInfo command) => command.Environment[MarkVariable] = _mark;
 
     /// <summary>Names the command, which must lead a session.</summary>
     public void Watch(Process command) => _shell.StandardInput.WriteLine(command.Id);

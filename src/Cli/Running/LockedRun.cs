@@ -35,7 +35,7 @@ internal sealed class LockedRun(Terminal terminal, DiststoreLease lease, TimeSpa
         try
         {
             using Guard? guard = handlers is not [] ? new Guard(stopTime) : null;
-            using Process process = UserCommand.Start(terminal, command, Configure);
+            using Process process = UserCommand.Start(terminal, command, start => Configure(start, guard));
             guard?.Watch(process);
             var family = new ProcessFamily(process.Id);
             _started.SetResult((process.Id, family));
@@ -60,8 +60,9 @@ internal sealed class LockedRun(Terminal terminal, DiststoreLease lease, TimeSpa
         }
     }
 
-    private void Configure(ProcessStartInfo start)
+    private void Configure(ProcessStartInfo start, Guard? guard)
     {
+        guard?.Mark(start);
         start.Environment["DISTSTORE_FENCING_TOKEN"] = lease.FencingToken.ToString();
         if (!OperatingSystem.IsWindows())
         {

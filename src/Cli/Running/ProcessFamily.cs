@@ -23,6 +23,17 @@ internal sealed partial class ProcessFamily(int firstId)
     // by _lock; null before the first search.
     private HashSet<(int Id, string StartedAt)>? _members;
 
+    /// <summary>Returns the family of the oldest process with this variable; null if there is none, or without Linux.</summary>
+    public static ProcessFamily? FindByVariable(string name, string value)
+    {
+        ProcessState? oldest = (OperatingSystem.IsLinux() ? ReadAll() : [])
+            .Where(process =>
+                ReadOrNull($"/proc/{process.Id}/environ")?.Split('\0').Contains($"{name}={value}") == true
+            )
+            .MinBy(static process => long.Parse(process.StartedAt, CultureInfo.InvariantCulture));
+        return oldest is null ? null : new ProcessFamily(oldest.SessionId);
+    }
+
     /// <summary>Sends a signal to one process, unless it has ended or belongs to another user. Windows kills it.</summary>
     public static void Send(int id, Signal signal)
     {
@@ -97,6 +108,18 @@ internal sealed partial class ProcessFamily(int firstId)
             .Select(ProcessState.Read)
             .OfType<ProcessState>();
 
+    private static string? ReadOrNull(string path)
+    {
+        try
+        {
+            return File.ReadAllText(path);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return null; // the process has ended meanwhile, or /proc hides those of other users
+        }
+    }
+
     private int[] Find()
     {
         if (!OperatingSystem.IsLinux())
@@ -135,14 +158,9 @@ internal sealed partial class ProcessFamily(int firstId)
         // Returns null for a process that has ended. See proc_pid_stat(5) for the fields.
         public static ProcessState? Read(string folder)
         {
-            string line;
-            try
+            if (ReadOrNull(Path.Combine(folder, "stat")) is not { } line)
             {
-                line = File.ReadAllText(Path.Combine(folder, "stat"));
-            }
-            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-            {
-                return null; // it has ended meanwhile, or /proc hides the processes of other users
+                return null;
             }
 
             // The name before the state is in parentheses, and can have any character.

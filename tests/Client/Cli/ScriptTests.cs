@@ -64,6 +64,22 @@ public sealed class ScriptTests : IAsyncLifetime
             )
         );
 
+    // The job kills the program at once, often before that has told its guard the id of the job.
+    [Fact]
+    public async Task A_job_ends_with_a_program_that_is_killed_while_it_starts_the_job() =>
+        Assert.Equal(
+            "8\n",
+            await RunAsync(
+                """
+                for job in $(seq 8); do
+                  diststore lock $job -- sh -c 'echo $$ >$0; kill -KILL $PPID; exec sleep 100 >/dev/null' $job
+                  await_ "! runs $job" || break
+                done
+                ls [1-8] | wc -l
+                """
+            )
+        );
+
     [Theory]
     [InlineData("TERM")]
     [InlineData("INT")]
