@@ -360,8 +360,8 @@ internal sealed class RedisClient : IAsyncDisposable
         };
     }
 
-    // Waits for a server that is busy with a script, or whose address is known. Any other failure ends at once, as the
-    // address is probably wrong.
+    // Waits for a server that is busy with a script or loads its data, or whose address is known. Any other failure ends
+    // at once, as the address is probably wrong.
     private static async Task<ConnectionMultiplexer> OpenAsync(
         string name,
         ConfigurationOptions configuration,
@@ -380,16 +380,20 @@ internal sealed class RedisClient : IAsyncDisposable
             }
             catch (RedisConnectionException exception)
             {
-                bool isBusy = log.ToString().Contains("BUSY ", StringComparison.Ordinal);
-                if (!isBusy && FindLastingFailure(name, exception, isAddressKnown) is { } failure)
+                string? passingState = log.ToString() switch
+                {
+                    var text when text.Contains("BUSY ", StringComparison.Ordinal) => "is busy with a script",
+                    var text when text.Contains("LOADING ", StringComparison.Ordinal) => "is loading its data",
+                    _ => null,
+                };
+                if (passingState is null && FindLastingFailure(name, exception, isAddressKnown) is { } failure)
                 {
                     throw failure;
                 }
 
                 if (clock.ElapsedMilliseconds >= configuration.AsyncTimeout)
                 {
-                    string state = isBusy ? "is busy with a script" : "does not answer";
-                    string message = $"{name} {state}; --timeout extends the wait";
+                    string message = $"{name} {passingState ?? "does not answer"}; --timeout extends the wait";
                     throw new CommandFailedException(ExitCode.Unavailable, message, exception);
                 }
             }
