@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using System.Text;
 using Diststore.Cli;
 using Diststore.Cli.Invocation;
@@ -32,6 +34,27 @@ internal sealed record CliRun(int Code, byte[] Bytes, string Error)
         }
 
         return new CliRun(code, output.ToArray(), error.ToString());
+    }
+
+    /// <summary>
+    /// Runs a command line in which SERVER stands for a port of this test. <paramref name="serve"/> gets each
+    /// connection, and must close it.
+    /// </summary>
+    public static async Task<CliRun> WithListenerAsync(string line, Func<TcpClient, Task> serve)
+    {
+        using var server = new TcpListener(IPAddress.Loopback, 0);
+        server.Start();
+        string[] words = line.Replace("SERVER", $"{server.LocalEndpoint}").Split(' ');
+
+        Task<CliRun> running = OfAsync([], canAsk: false, words);
+        Task<TcpClient> accepting = server.AcceptTcpClientAsync();
+        while (await Task.WhenAny(accepting, running) != running)
+        {
+            _ = serve(await accepting); // fails if the command breaks the connection, which it may
+            accepting = server.AcceptTcpClientAsync();
+        }
+
+        return await running;
     }
 
     /// <summary>

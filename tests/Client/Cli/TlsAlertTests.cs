@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Sockets;
 using Diststore.Cli.Invocation;
 
@@ -14,28 +13,18 @@ public sealed class TlsAlertTests
     [InlineData("import rediss://SERVER --to rediss://SERVER --url https://SERVER")]
     public async Task The_error_is_about_TLS(string line)
     {
-        CliRun run = await CliRun.UntilItSaysAsync("--ca-file", () => RunAsync(line));
+        CliRun run = await CliRun.UntilItSaysAsync("--ca-file", () =>
+            CliRun.WithListenerAsync($"{line} --timeout 1", SendAlertAsync)
+        );
 
         Assert.Equal(ExitCode.Unavailable, run.Code);
         Assert.DoesNotContain("inner exception", run.Error, StringComparison.Ordinal);
     }
 
-    private static async Task<CliRun> RunAsync(string line)
+    private static async Task SendAlertAsync(TcpClient client)
     {
-        using var server = new TcpListener(IPAddress.Loopback, 0);
-        server.Start();
-        string[] words = $"{line} --timeout 1".Replace("SERVER", $"{server.LocalEndpoint}").Split(' ');
-
-        Task<CliRun> running = CliRun.OfAsync([], canAsk: false, words);
-        Task<TcpClient> accepting = server.AcceptTcpClientAsync();
-        while (await Task.WhenAny(accepting, running) != running)
-        {
-            using TcpClient client = await accepting;
-            await client.GetStream().ReadAtLeastAsync(new byte[1 << 16], 1, throwOnEndOfStream: false);
-            await client.GetStream().WriteAsync(HandshakeFailure);
-            accepting = server.AcceptTcpClientAsync();
-        }
-
-        return await running;
+        await using NetworkStream stream = client.GetStream(); // owns the socket
+        await stream.ReadAtLeastAsync(new byte[1 << 16], 1, throwOnEndOfStream: false);
+        await stream.WriteAsync(HandshakeFailure);
     }
 }
