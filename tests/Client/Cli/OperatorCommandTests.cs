@@ -226,6 +226,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
 
         Assert.Equal(3, run.Code);
         Assert.Contains("the operation 'put' failed", run.Error);
+        Assert.Contains(status.Availability.Reason!, run.Error);
     }
 
     [Fact]

@@ -18,6 +18,7 @@ public sealed class TlsAlertTests
         );
 
         Assert.Equal(ExitCode.Unavailable, run.Code);
+        Assert.Contains("--ca-file", run.Error, StringComparison.Ordinal);
         Assert.DoesNotContain("inner exception", run.Error, StringComparison.Ordinal);
     }
 
