@@ -13,7 +13,7 @@ x-confined: &confined
 
 x-container: &container
   <<: *confined
-  image: ${DISTSTORE_IMAGE:-diststore:0.5.0}
+  image: ${DISTSTORE_IMAGE:-diststore:0.6.0}
   # The service "secrets" builds the image.
   pull_policy: never
 

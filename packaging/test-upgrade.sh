@@ -2,7 +2,7 @@
 # Sourced by test.sh. Upgrades a cluster under load from $old_package to $package, and rolls it back. It uses the
 # machines and the load of test-clusters.sh.
 
-frozen=tests/Frozen/0.4
+frozen=tests/Frozen/0.6
 element=$(printf 'element%.0s' {1..10})
 
 # build_old_package: builds the commit that froze the formats with its own script, and sets old_package.

@@ -11,8 +11,8 @@ public static class ProductVersion
     public const string MeterName = "Diststore.Build";
 
     /// <summary>
-    /// The version from the build, such as <c>0.5.0</c>. That of a published program ends with its commit, as in
-    /// <c>0.5.0+0123456789ab</c>.
+    /// The version from the build, such as <c>0.6.0</c>. That of a published program ends with its commit, as in
+    /// <c>0.6.0+0123456789ab</c>.
     /// </summary>
     public static string Text { get; } =
         FindProgram().GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion;

@@ -73,17 +73,18 @@ public sealed class ConfigurationTests
         static string TokensIn(byte[] json) => JsonNode.Parse(json)!["tokens"]!.ToJsonString();
     }
 
-    [Fact]
-    public void The_listed_tokens_are_read_and_written_alike()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.Complete), MemberType = typeof(FrozenFiles))]
+    public void The_listed_tokens_are_read_and_written_alike(string release)
     {
         string[] ids = ["33333333", "44444444"];
-        if (FrozenFiles.IsRecording)
+        if (FrozenFiles.IsRecording && release == FrozenFiles.Release)
         {
             string folder = Directory.CreateDirectory(FrozenFiles.PathOf("listed-tokens")).FullName;
             new ConfigurationFile(folder).SaveListedTokens(ids);
         }
 
-        using TempDirectory copy = FrozenFiles.Copy("listed-tokens");
+        using TempDirectory copy = FrozenFiles.Copy("listed-tokens", release);
         string frozen = File.ReadAllText(copy["listed-tokens"]);
         var file = new ConfigurationFile(copy.Path);
         Assert.Equal(ids, file.ReadListedTokens());

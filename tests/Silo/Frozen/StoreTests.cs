@@ -48,10 +48,11 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
             );
     }
 
-    [Fact]
-    public async Task The_deployment_of_the_sample_is_read_and_refuses_an_older_one()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.Complete), MemberType = typeof(FrozenFiles))]
+    public async Task The_deployment_of_the_sample_is_read_and_refuses_an_older_one(string release)
     {
-        using TempDirectory copy = FrozenFiles.Copy("primary", FrozenFiles.Release);
+        using TempDirectory copy = FrozenFiles.Copy("primary", release);
         await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
         using IKeyReader snapshot = store.OpenSnapshot();
         var keys = new KeySpace([], RecordedAt, _time, seed: 0) { Store = snapshot };
@@ -70,7 +71,7 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
 
     [Theory]
     [InlineData(FrozenFiles.SecondRelease)]
-    [InlineData(FrozenFiles.Release)]
+    [MemberData(nameof(FrozenFiles.Complete), MemberType = typeof(FrozenFiles))]
     public async Task The_history_of_the_sample_is_read_and_counted(string release)
     {
         using TempDirectory copy = FrozenFiles.Copy("primary", release);
@@ -98,10 +99,11 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         Assert.Equal(history.Sum(RowFormat.LiveBytes), store.State.HistoryBytes);
     }
 
-    [Fact]
-    public async Task The_pending_flush_of_the_sample_hides_its_key_from_writes()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.Complete), MemberType = typeof(FrozenFiles))]
+    public async Task The_pending_flush_of_the_sample_hides_its_key_from_writes(string release)
     {
-        using TempDirectory copy = FrozenFiles.Copy("primary");
+        using TempDirectory copy = FrozenFiles.Copy("primary", release);
         await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
 
         PendingFlushes flushes = PendingFlushes.Decode((await store.ReadAsync(PendingFlushes.Key))!.Value);
@@ -194,10 +196,11 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         await AssertIntactAsync(store);
     }
 
-    [Fact]
-    public async Task The_store_of_a_witness_has_its_view_and_its_log_and_is_written_on()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.Complete), MemberType = typeof(FrozenFiles))]
+    public async Task The_store_of_a_witness_has_its_view_and_its_log_and_is_written_on(string release)
     {
-        using TempDirectory copy = FrozenFiles.Copy("witness");
+        using TempDirectory copy = FrozenFiles.Copy("witness", release);
         await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
         Assert.Equal(ViewOfWitness(store.Id), store.State.View);
         long logId = store.State.View!.Witness!.LogId;
@@ -214,10 +217,11 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         static IEnumerable<object> PartsOf(Batch batch) => [batch.Before, batch.OrderedAt, .. batch.Entries];
     }
 
-    [Fact]
-    public async Task A_killed_store_replays_both_files_of_its_log_with_their_patches()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.Complete), MemberType = typeof(FrozenFiles))]
+    public async Task A_killed_store_replays_both_files_of_its_log_with_their_patches(string release)
     {
-        using TempDirectory copy = FrozenFiles.Copy("killed");
+        using TempDirectory copy = FrozenFiles.Copy("killed", release);
         Assert.Equal(2, Directory.GetFiles(copy.Path, "diststore.redo.?").Length);
         await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
 

@@ -12,7 +12,7 @@ public sealed record Release(ushort Protocol, string Version)
     /// The protocol number of this code. Raise it for a change that the previous release cannot run beside. The
     /// upgrade then needs an outage.
     /// </summary>
-    public const ushort CurrentProtocol = 6;
+    public const ushort CurrentProtocol = 7;
 
     /// <summary>The length in a handshake: the number, big-endian, and the version, filled with zeros.</summary>
     internal const int Bytes = sizeof(ushort) + MaxVersionLength;
