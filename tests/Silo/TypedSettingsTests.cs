@@ -151,6 +151,20 @@ public sealed class TypedSettingsTests : IDisposable
     public void A_time_may_have_the_form_of_the_command_line(string text, int seconds) =>
         Assert.Equal($"{TimeSpan.FromSeconds(seconds)}", ClusterSettings.Normalize("Masters:RestartGrace", text).Value);
 
+    [Fact]
+    public void A_confirmed_time_is_kept_with_its_offset()
+    {
+        KeyValuePair<string, string> stored = ClusterSettings.Normalize(
+            "Masters:ConfirmedTime",
+            "2030-01-31T13:00:00+01:00"
+        );
+
+        Assert.Equal(
+            new DateTimeOffset(2030, 1, 31, 12, 0, 0, TimeSpan.Zero),
+            new ClusterSettings([stored]).ConfirmedTime
+        );
+    }
+
     private static SiloSettings Read(params string[] arguments) => Startup.Read(arguments).Nodes[0];
 
     private static string Refusal(params string[] arguments) =>

@@ -32,6 +32,9 @@ public sealed record NodeSettings : IClusterSettings
     public bool AllowsOneDisk { get; init; }
 
     /// <inheritdoc/>
+    public DateTimeOffset? ConfirmedTime { get; init; }
+
+    /// <inheritdoc/>
     public long DataMaxBytes { get; init; }
 
     /// <inheritdoc/>

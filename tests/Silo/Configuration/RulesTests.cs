@@ -81,6 +81,7 @@ public sealed class RulesTests
 
     [Theory]
     [InlineData("Masters:MinInSync=3", "Masters:MinInSync is invalid")]
+    [InlineData("Masters:ConfirmedTime=2030-01-31T12:00:00", "takes a time such as")]
     [InlineData("Masters:RestartGrace=5", "hh:mm:ss")]
     [InlineData("Masters:RestartGrace=05:00", "hh:mm:ss")]
     [InlineData("Masters:TombstoneRetention=24:00:00", "from 24 hours on as d.hh:mm:ss")]

@@ -67,7 +67,7 @@ securityContext:
 
 {{/* Takes the name of a setting. The result is empty unless "diststore config" lists that setting. */}}
 {{- define "diststore.isClusterWide" -}}
-{{- $masters := "Masters:(MinInSync|AllowOneDisk|RestartGrace|TombstoneRetention|IdempotencyRetention)" -}}
+{{- $masters := "Masters:(MinInSync|AllowOneDisk|ConfirmedTime|RestartGrace|TombstoneRetention|IdempotencyRetention)" -}}
 {{- regexFind (printf "(?i)^(%s|Data:MaxBytes|History:Prefixes|Redis:(EvictableDatabases|AllowFlush|Scripts))$" $masters) . -}}
 {{- end }}
 

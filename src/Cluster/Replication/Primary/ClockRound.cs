@@ -20,8 +20,8 @@ internal sealed record ClockRound(DateTimeOffset Time, long Timestamp, ClockRead
     /// <summary>Clocks that differ by less than this agree.</summary>
     public static readonly TimeSpan Tolerance = TimeSpan.FromSeconds(2);
 
-    // No third clock can decide between two, so a small difference must not stop their writes for good.
-    private static readonly TimeSpan ToleranceOfTwo = TimeSpan.FromMinutes(1);
+    /// <summary>No third clock can decide between two, so a small difference must not stop writes for good.</summary>
+    public static readonly TimeSpan ToleranceOfTwo = TimeSpan.FromMinutes(1);
 
     private const int MaxClocksNamed = 7;
 

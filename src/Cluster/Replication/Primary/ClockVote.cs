@@ -21,6 +21,7 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
     private static readonly TimeSpan MaxFirstWait = TimeSpan.FromSeconds(5);
 
     private bool _hasReportedDoubt;
+    private bool _followsOwnClock; // true while this is the only node, once it has trusted its clock
     private bool _doubtsOnlyItself; // true if its own clock has left the time open, and no other one has answered
 
     private bool HasAbsentPartner =>
@@ -102,6 +103,28 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
             context.Log.TimeCorrected(time - round.Time);
         }
 
+        EndDoubt();
+    }
+
+    // A step of the clock is followed later on, because NTP often corrects a clock only after the node has started.
+    private void FollowOwnClock()
+    {
+        DateTimeOffset known = new[] { context.State.LastTime, context.UtcNow }.Max()!.Value;
+        var clock = new LoneClock(context.Time.GetUtcNow(), known);
+        _followsOwnClock |= clock.IsTrusted(context.ClusterSettings.ConfirmedTime);
+        if (_followsOwnClock)
+        {
+            context.Clock.UseWallClock();
+            EndDoubt();
+        }
+        else
+        {
+            LeaveOpen(known, context.Timestamp, clock.Doubt);
+        }
+    }
+
+    private void EndDoubt()
+    {
         if (_hasReportedDoubt)
         {
             _hasReportedDoubt = false;
@@ -110,15 +133,17 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
         }
     }
 
-    private void LeaveOpen(ClockRound round, DateTimeOffset lowerBound)
+    private void LeaveOpen(ClockRound round, DateTimeOffset lowerBound) =>
+        LeaveOpen(lowerBound, round.Timestamp, round.DescribeDoubt(context.State.LastTime));
+
+    private void LeaveOpen(DateTimeOffset lowerBound, long timestamp, string doubt)
     {
         if (primary.HasEnded)
         {
             return;
         }
 
-        string doubt = round.DescribeDoubt(context.State.LastTime);
-        context.Clock.Set(lowerBound, round.Timestamp, doubt: doubt);
+        context.Clock.Set(lowerBound, timestamp, doubt: doubt);
         if (!_hasReportedDoubt)
         {
             _hasReportedDoubt = true;
@@ -127,7 +152,7 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
         }
     }
 
-    // Returns null if this is the only node. Its wall clock then rules.
+    // If this is the only node, sets the time by its own clock, and returns null.
     private async Task<ClockRound?> ReadClocksAsync()
     {
         IEnumerable<string> members = context.Transport.Members.Where(name => !context.Services.IsCacheOnly(name));
@@ -142,10 +167,11 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
         count = count == 1 && HasAbsentPartner ? 2 : count;
         if (count == 1)
         {
-            context.Clock.UseWallClock();
+            FollowOwnClock();
             return null;
         }
 
+        _followsOwnClock = false;
         DateTimeOffset time = context.UtcNow;
         long timestamp = context.Timestamp;
         ClockReading?[] readings = await Task.WhenAll(nodes.Select(name => ReadClockAsync(name, timestamp)));

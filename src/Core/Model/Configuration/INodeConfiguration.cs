@@ -27,6 +27,9 @@ public interface IClusterSettings
     /// <summary>True if writes go on without a second disk, see <see cref="Views.MasterView.NeedsTwoDisks"/>.</summary>
     bool AllowsOneDisk { get; }
 
+    /// <summary>The time at which an operator has confirmed the clock of a lone node; null for none.</summary>
+    DateTimeOffset? ConfirmedTime { get; }
+
     /// <summary>The duration of the restart grace for a master that stopped gracefully.</summary>
     TimeSpan RestartGrace { get; }
 

@@ -2,6 +2,7 @@ using System.Globalization;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
+using Diststore.Server.Formats;
 using Diststore.Server.Settings.Sections;
 using Diststore.Server.Settings.Values;
 using Microsoft.Extensions.Configuration;
@@ -35,10 +36,16 @@ public sealed class ClusterSettings : IClusterSettings
             "Diststore:History:Prefixes takes prefixes such as config/, without * and control characters."
         );
         HistoryKeys = new PrefixSet(_history.Prefixes);
+        ConfirmedTime = Rfc3339.Parse(_masters.ConfirmedTime);
+        ConfigurationException.ThrowIf(
+            ConfirmedTime is null && _masters.ConfirmedTime != "",
+            "Diststore:Masters:ConfirmedTime takes a time such as 2030-01-31T12:00:00Z."
+        );
         Values = new OrderedDictionary<string, string>
         {
             ["Masters:MinInSync"] = $"{MinInSync}",
             ["Masters:AllowOneDisk"] = AllowsOneDisk ? "true" : "false",
+            ["Masters:ConfirmedTime"] = ConfirmedTime is { } time ? Rfc3339.Format(time) : "",
             ["Masters:RestartGrace"] = $"{RestartGrace}",
             ["Masters:TombstoneRetention"] = $"{TombstoneRetention}",
             ["Masters:IdempotencyRetention"] = $"{IdempotencyRetention}",
@@ -61,6 +68,9 @@ public sealed class ClusterSettings : IClusterSettings
 
     /// <inheritdoc/>
     public bool AllowsOneDisk => _masters.AllowOneDisk;
+
+    /// <inheritdoc/>
+    public DateTimeOffset? ConfirmedTime { get; }
 
     /// <inheritdoc/>
     public TimeSpan RestartGrace => _masters.RestartGrace.Value;

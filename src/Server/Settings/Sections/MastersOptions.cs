@@ -25,6 +25,13 @@ public sealed record MastersOptions
     public bool AllowOneDisk { get; set; }
 
     /// <summary>
+    /// If a lone node starts with its clock behind its stored time, writes with an expiry wait. They go on if the clock
+    /// is within an hour of this time. So an old value does no harm.
+    /// </summary>
+    /// <value>a time such as 2030-01-31T12:00:00Z; empty for none</value>
+    public string ConfirmedTime { get; set; } = "";
+
+    /// <summary>
     /// Time for which deleted keys are remembered. After a longer absence, a watcher of changes must start over, and a
     /// master must copy all data.
     /// </summary>
