@@ -81,9 +81,10 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
         {
             if (part.Bytes is not { } bytes)
             {
-                // The backup has failed, but the status 200 is sent already. A broken connection tells the client
-                // that the backup is incomplete.
-                context.Abort();
+                // The status 200 is sent already, so this breaks the connection. The client then knows that the backup
+                // is incomplete.
+                const string Detail = "the backup has failed";
+                await ResponseWriter.WriteUnavailableAsync(context, ProblemType.ReadUnavailable, Detail);
                 return;
             }
 

@@ -61,7 +61,8 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
             routeText += $"?{ReplaceInvisible(query.ToString())}";
         }
 
-        string outcome = $"{context.Response.StatusCode}";
+        int status = context.Features.Get<BrokenResponse>()?.Status ?? context.Response.StatusCode;
+        string outcome = $"{status}";
         if (context.Features.Get<ApiProblem>() is { } problem)
         {
             outcome += $"/{problem.Type}";

@@ -28,7 +28,11 @@ internal sealed partial class ErrorMiddleware(
         catch (Exception) when (context.RequestAborted.IsCancellationRequested)
         {
             // The client has gone, so only the metrics and the audit log see this status.
-            if (!context.Response.HasStarted)
+            if (context.Response.HasStarted)
+            {
+                context.Features.Set(BrokenResponse.ClientLeft);
+            }
+            else
             {
                 context.Response.StatusCode = StatusCodes.Status499ClientClosedRequest;
             }

@@ -18,15 +18,16 @@ internal static class Problems
     public static Task WriteAsync(HttpContext context, ApiProblem error)
     {
         HttpResponse response = context.Response;
+        context.Features.Set(error); // for the audit log
         if (response.HasStarted)
         {
+            context.Features.Set(new BrokenResponse(error.Status));
             context.Abort();
             return Task.CompletedTask;
         }
 
         response.Clear();
         response.StatusCode = error.Status;
-        context.Features.Set(error); // for the audit log
         bool isJson = context.Request.Path.StartsWithSegments("/v1", StringComparison.Ordinal);
         SetHeaders(response.Headers, error, isJson);
         if (error.ClosesConnection)

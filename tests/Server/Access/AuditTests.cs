@@ -55,6 +55,33 @@ public sealed class AuditTests
     }
 
     [Fact]
+    public async Task A_backup_that_fails_after_its_first_part_has_the_outcome_of_that_failure()
+    {
+        await using TestServer server = await StartAsync();
+        server.Store.BackupParts = new Queue<byte[]>(["one"u8.ToArray(), null!]);
+
+        using TcpClient client = await BeginBackupAsync(server);
+
+        string line = Assert.Single(await LinesAsync(server, Served, 1));
+        Assert.EndsWith("route=/v1/cluster/backup key=- outcome=503/not-known", line, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_backup_whose_client_disconnects_has_the_outcome_499()
+    {
+        await using TestServer server = await StartAsync();
+        server.Store.BackupParts = new Queue<byte[]>(Enumerable.Repeat(new byte[1 << 20], 100_000));
+
+        using (TcpClient client = await BeginBackupAsync(server))
+        {
+            Assert.Equal(1, await client.GetStream().ReadAsync(new byte[1]));
+        }
+
+        string line = Assert.Single(await LinesAsync(server, Served, 1));
+        Assert.EndsWith("route=/v1/cluster/backup key=- outcome=499", line, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Each_written_key_has_a_line_without_its_value()
     {
         await using TestServer server = await StartAsync(auditsWrites: true);
@@ -222,6 +249,16 @@ public sealed class AuditTests
         string body = "",
         string headers = ""
     ) => server.SendAsync(method, target, $"Authorization: Bearer {token}\r\n{headers}", body);
+
+    private static async Task<TcpClient> BeginBackupAsync(TestServer server)
+    {
+        byte[] request =
+            "POST /v1/cluster/backup HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer token-one\r\n\r\n"u8.ToArray();
+        var client = new TcpClient();
+        await client.ConnectAsync(IPAddress.Loopback, server.Port);
+        await client.GetStream().WriteAsync(request);
+        return client;
+    }
 
     // A line is written after the response was sent.
     private static async Task<string[]> LinesAsync(TestServer server, int eventId, int count)
