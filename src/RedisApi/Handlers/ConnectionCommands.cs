@@ -32,6 +32,8 @@ internal static class ConnectionCommands
         new("client|reply", 3, SetReplyMode, NoMulti),
         new("client|no-evict", 3, IgnoreSwitch), // the limits for the memory of clients have no exceptions
         new("client|no-touch", 3, IgnoreSwitch), // reads never count for eviction
+        new("readonly", 1, static (_, _, reply) => reply.Ok()), // each process serves reads and writes
+        new("readwrite", 1, static (_, _, reply) => reply.Ok()),
         new("acl|whoami", 2, static (session, _, reply) => reply.Bulk(session.User.Name)),
         new("monitor", 1, StartMonitor, Admin | Setup | NoMulti),
         Setter("select", 2, Select),

@@ -33,7 +33,7 @@ internal static class ServerCommands
         new("waitaof", 4, Waits, WaitAsync),
         new("role", 1, static (_, _, reply) => reply.Raw("*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n"u8)), // it has no replicas
         new("function|flush", -2, static (_, _, reply) => reply.Ok()), // there are no functions to delete
-        new("script|kill", 2, Waits | Admin, KillScriptAsync),
+        new("script|kill", 2, SessionFlags.Barrier | Admin, KillScriptAsync),
         new("slowlog|get", -2, GetSlowLog),
         new("slowlog|len", 2, static (session, _, reply) =>
             reply.Integer(session.Services.SlowLog.EntriesFor(session.User).Length)
@@ -94,7 +94,8 @@ internal static class ServerCommands
 
     private static async ValueTask KillScriptAsync(Session session, byte[][] arguments, RespWriter reply)
     {
-        bool isKilled = await session.Services.Cluster.KillScriptsAsync(session.Pipelines);
+        // As in Redis, a transaction meets no running script, and so kills none.
+        bool isKilled = session.Multi is null && await session.Services.Cluster.KillScriptsAsync(session.Pipelines);
         CommandContext.Require(isKilled, "NOTBUSY No scripts in execution right now.");
         reply.Ok();
     }

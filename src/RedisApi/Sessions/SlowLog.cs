@@ -1,3 +1,4 @@
+using System.Text;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Redis.Resp;
 
@@ -50,12 +51,7 @@ internal sealed class SlowLog
             entry.Integer(_nextId);
             entry.Integer(now.ToUnixTimeSeconds());
             entry.Integer((long)time.TotalMicroseconds);
-            entry.Array(Math.Min(command.Arguments.Length, MaxArguments));
-            foreach (byte[] argument in command.Arguments.Take(MaxArguments))
-            {
-                entry.Bulk(argument.AsSpan(0, Math.Min(argument.Length, MaxArgumentBytes)));
-            }
-
+            WriteArguments(entry, command.Arguments);
             entry.Bulk($"{session.Peer.Address}");
             entry.Bulk(session.Settings.Name);
             _nextId++;
@@ -90,5 +86,32 @@ internal sealed class SlowLog
         {
             _entries.Clear();
         }
+    }
+
+    // Cuts as Redis does: the note about further arguments takes the last place.
+    private static void WriteArguments(RespWriter entry, byte[][] arguments)
+    {
+        int shown = arguments.Length > MaxArguments ? MaxArguments - 1 : arguments.Length;
+        entry.Array(Math.Min(arguments.Length, MaxArguments));
+        foreach (byte[] argument in arguments.AsSpan(0, shown))
+        {
+            entry.Bulk(Cut(argument));
+        }
+
+        if (shown < arguments.Length)
+        {
+            entry.Bulk($"... ({arguments.Length - shown} more arguments)");
+        }
+    }
+
+    private static byte[] Cut(byte[] argument)
+    {
+        if (argument.Length <= MaxArgumentBytes)
+        {
+            return argument;
+        }
+
+        byte[] note = Encoding.ASCII.GetBytes($"... ({argument.Length - MaxArgumentBytes} more bytes)");
+        return [.. argument.AsSpan(0, MaxArgumentBytes), .. note];
     }
 }

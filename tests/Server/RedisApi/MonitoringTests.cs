@@ -135,6 +135,8 @@ public sealed class MonitoringTests
     [InlineData("CLIENT NO-EVICT on", "+OK")]
     [InlineData("CLIENT NO-TOUCH off", "+OK")]
     [InlineData("CLIENT NO-TOUCH maybe", "-ERR syntax error")]
+    [InlineData("READONLY", "+OK")]
+    [InlineData("READWRITE", "+OK")]
     [InlineData("SWAPDB 0 1", "-ERR the database is part of each stored key")]
     [InlineData("DUMP a", "-ERR this server lacks the format of DUMP")]
     [InlineData("RESTORE a 0 x", "-ERR this server lacks the format of DUMP")]
@@ -312,7 +314,31 @@ public sealed class MonitoringTests
 
         Assert.Equal($":{SlowLog.MaxEntries}", await client.AskAsync("SLOWLOG LEN"));
         Assert.StartsWith("*10 *6 :199 ", await client.AskAsync("SLOWLOG GET"), StringComparison.Ordinal);
-        Assert.InRange((await client.AskAsync("SLOWLOG GET -1")).Length, 500_000, 600_000);
+        Assert.InRange((await client.AskAsync("SLOWLOG GET -1")).Length, 500_000, 700_000);
+    }
+
+    [Theory]
+    [InlineData(32, 128, "v $128 LAST $")]
+    [InlineData(32, 129, "v... (1 more bytes) $146 LAST... (1 more bytes) $")]
+    [InlineData(33, 128, "v $22 ... (2 more arguments) $")]
+    public async Task The_slow_log_says_how_much_it_has_cut(int count, int length, string end)
+    {
+        RedisServices services = new FakeCluster().RedisServices;
+        var client = new FakeListener(services);
+        byte[] value = Encoding.ASCII.GetBytes(new string('v', length));
+        byte[] last = Encoding.ASCII.GetBytes(new string('l', length));
+        byte[][] arguments = ["RPUSH"u8.ToArray(), .. Enumerable.Repeat(value, count - 2), last];
+        var command = new QueuedCommand(new RespRequest(arguments, 0), SessionCommands.Table.Find(arguments))
+        {
+            Data = new ClientCommand(arguments, Keys: []),
+            Result = new CommandResult(CommandStatus.Ok, Reply: null, Time: SlowLog.MinTime),
+        };
+
+        services.SlowLog.OnFinished(client.Session, command);
+
+        string entry = await client.AskAsync("SLOWLOG GET");
+        Assert.Contains(" *32 $5 RPUSH ", entry, StringComparison.Ordinal);
+        Assert.Contains(end, entry.Replace(new string('l', 128), "LAST"), StringComparison.Ordinal);
     }
 
     [Theory]

@@ -7,6 +7,17 @@ namespace Diststore.Server.Tests.RedisApi;
 /// <summary>Nothing of a transaction happens unless EXEC runs it.</summary>
 public sealed class MultiTests
 {
+    [Fact]
+    public async Task SCRIPT_KILL_is_queued_and_finds_no_script()
+    {
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+
+        string[] replies = await client.SendAsync("MULTI", "SCRIPT KILL", "INCR a", "EXEC");
+
+        Assert.Equal(["+OK", "+QUEUED", "+QUEUED", "[-NOTBUSY No scripts in execution right now. :1]"], replies);
+    }
+
     [Theory]
     [InlineData("PING", "DISCARD", false)]
     [InlineData("PING", "GET|EXEC", false)]
