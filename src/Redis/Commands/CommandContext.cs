@@ -131,5 +131,5 @@ internal readonly record struct CommandContext(
     public Collection Open(string key, ValueKind kind) => Collection.Open(Keys, key, kind, PageSplitBytes);
 
     /// <summary>Begins an empty collection of the command's type, see <see cref="CollectionCommands.Store"/>.</summary>
-    public Collection Create() => new(Keys, Key, Spec.ValueKind, PageSplitBytes);
+    public Collection Create() => new(Keys, Key, Spec.ValueKind, PageSplitBytes) { IsTemporary = !Spec.MayWrite };
 }

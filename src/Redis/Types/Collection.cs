@@ -27,6 +27,9 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
 
     public DateTimeOffset? ExpiresAt { get; set; }
 
+    /// <summary>True for the result of a command that only reads. It is never saved.</summary>
+    public bool IsTemporary { get; init; }
+
     /// <summary>The size at which a page is split.</summary>
     public int PageSplitBytes => pageBytes;
 
@@ -126,6 +129,12 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
         PageTree[] trees = _trees.Length == 1 ? [Items] : [Items, Index];
         if (Array.TrueForAll(trees, static tree => tree.IsLeaf) && !HasStaleIndexItems)
         {
+            // HTTP clients can read an inline value, so it must not keep the secret seed of a tree that has shrunk.
+            if (trees[^1].Root.HashSeed != HashSeeds.Public)
+            {
+                new FieldTable(this, trees[^1]).UsePublicSeed();
+            }
+
             RootPage[] roots = Array.ConvertAll(trees, static tree => tree.Root);
             TreeCache.Put(Keys, key, roots, format, ExpiresAt);
             return;

@@ -9,8 +9,8 @@ internal readonly record struct Field(ReadOnlyMemory<byte> Name, ReadOnlyMemory<
 
 /// <summary>
 /// Fields with values in a <see cref="PageTree"/>: a hash, a set, or the index of a sorted set. The key of an item is a
-/// hash code of the field, then the field. That code is also the scan cursor. Its seed is random, so a client cannot
-/// choose fields that all have one cursor.
+/// hash code of the field, then the field. A scan follows the order of these codes, which depends on the table's seed
+/// (<see cref="HashSeeds"/>).
 /// </summary>
 /// <param name="collection">The collection.</param>
 /// <param name="tree">One of its trees.</param>
@@ -33,6 +33,8 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
 
     private bool IsUnsorted => tree.IsLeaf && Count <= MaxUnsortedFields;
 
+    private long SeedOfPages => collection.IsTemporary ? HashSeeds.Public : HashSeeds.GetOrAddSecret(collection.Keys);
+
     /// <summary>Returns the field with a rank below <see cref="Count"/>.</summary>
     public Field this[long rank] => FieldOf(tree[rank]);
 
@@ -52,23 +54,18 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
     /// <summary>Adds a field, or replaces its value. Returns true if the field is new.</summary>
     public bool Set(ReadOnlySpan<byte> name, ReadOnlyMemory<byte> value = default)
     {
-        if (Count == 0)
-        {
-            tree.Root.HashSeed = collection.Keys.Random.NextInt64();
-        }
-
         byte[] key = KeyOf(name);
         var item = new Item(key, value);
         bool exists = TryFind(key, out long rank);
 
-        // The leaf must be sorted before it gets too many fields, or is split.
-        bool getsTooManyFields = !exists && Count == MaxUnsortedFields;
-        if (IsUnsorted && (getsTooManyFields || item.SizeBytes > tree.FreeBytesOfLeaf))
+        // The leaf must be sorted before it gets too many fields.
+        if (IsUnsorted && !exists && Count == MaxUnsortedFields)
         {
             tree.SortLeaf();
             rank = tree.RankOf(key);
         }
 
+        bool wasLeaf = tree.IsLeaf;
         if (exists)
         {
             tree.Replace(rank, item);
@@ -78,18 +75,24 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
             tree.Insert(rank, item);
         }
 
+        // None of the new pages is stored yet, so the tree can simply be filled again.
+        if (wasLeaf && !tree.IsLeaf)
+        {
+            Fill([.. All()], SeedOfPages);
+        }
+
         return !exists;
     }
 
     /// <summary>Gives an empty table its fields, whose names must differ.</summary>
     public void Fill(IEnumerable<Field> fields)
     {
-        tree.Root.HashSeed = collection.Keys.Random.NextInt64();
-        List<Item> items = [.. fields.Select(field => new Item(KeyOf(field.Name.Span), field.Value))];
-        bool staysUnsorted =
-            items.Count <= MaxUnsortedFields && items.Sum(static item => (long)item.SizeBytes) <= tree.FreeBytesOfLeaf;
-        tree.Fill(items, sorts: !staysUnsorted);
+        List<Field> all = [.. fields];
+        Fill(all, FitsInLeaf(all) ? HashSeeds.Public : SeedOfPages);
     }
+
+    /// <summary>Gives a single leaf the public seed.</summary>
+    public void UsePublicSeed() => Fill([.. All()], HashSeeds.Public);
 
     /// <summary>Adds a field unless it exists. Returns true if the field is new.</summary>
     public bool TryAdd(ReadOnlySpan<byte> name, ReadOnlyMemory<byte> value = default) =>
@@ -108,40 +111,45 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
     }
 
     /// <summary>
-    /// Returns about <paramref name="count"/> fields from a cursor on; all if the table is small. A scan
-    /// returns each field that exists from its beginning to its end.
+    /// Returns the next fields of a scan; all if the table is small. A scan returns each field that exists from its
+    /// beginning to its end, even if another table takes the place of this one.
     /// </summary>
-    /// <param name="cursor">0 to begin, or <paramref name="next"/> of the previous call.</param>
-    /// <param name="count">At least 1.</param>
+    /// <param name="scan">The cursor and the limits.</param>
     /// <param name="next">The next cursor; 0 at the end.</param>
-    public List<Field> Scan(long cursor, long count, out long next)
+    public List<Field> Scan(FieldScan scan, out long next)
     {
-        const int MaxScanBytes = 1 << 20;
         next = 0;
         if (IsUnsorted)
         {
             return [.. All()];
         }
 
+        // A key that gets tables with two seeds in turn would make the scan begin again forever. So from the second
+        // restart on, a step goes as far as it may.
+        var cursor = FieldCursor.Decode(scan.Cursor, tree.Root.HashSeed);
+        long count = cursor.Restarts > 1 ? long.MaxValue : scan.Count;
         byte[] start = new byte[HashBytes];
-        BinaryPrimitives.WriteUInt32BigEndian(start, (uint)Math.Min(cursor, uint.MaxValue));
+        BinaryPrimitives.WriteUInt32BigEndian(start, cursor.FirstHash);
         long rank = tree.RankOf(start);
         List<Field> fields = [];
         long bytes = 0;
-        uint lastHash = 0;
+        uint? lastBucket = null;
         foreach (Item item in tree.Read(rank, Count - rank))
         {
-            // Fields with the same hash code have the same cursor, so they stay together.
-            uint hash = BinaryPrimitives.ReadUInt32BigEndian(item.Key.Span);
-            if ((fields.Count >= count || bytes >= MaxScanBytes) && hash != lastHash)
+            Field field = FieldOf(item);
+            bytes += scan.SizeOf(field);
+            bool isFull = fields.Count >= count || bytes > scan.MaxBytes;
+
+            // The fields of a bucket have the same cursor, so they stay together.
+            uint bucket = FieldCursor.BucketOf(BinaryPrimitives.ReadUInt32BigEndian(item.Key.Span));
+            if (isFull && bucket > lastBucket)
             {
-                next = hash;
+                next = (cursor with { Bucket = bucket }).Encode(tree.Root.HashSeed);
                 break;
             }
 
-            fields.Add(FieldOf(item));
-            bytes += item.SizeBytes;
-            lastHash = hash;
+            fields.Add(field);
+            lastBucket = bucket;
         }
 
         return fields;
@@ -151,6 +159,19 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
     public void Save(string? eventName = null) => collection.Save(eventName);
 
     private static Field FieldOf(Item item) => new(item.Key[HashBytes..], item.Value);
+
+    private bool FitsInLeaf(List<Field> fields) =>
+        fields.Sum(static field => (long)Item.SizeOf(HashBytes + field.Name.Length, field.Value.Length))
+        <= tree.MaxSingleLeafBytes;
+
+    private void Fill(List<Field> fields, long seed)
+    {
+        tree.MarkChanged();
+        tree.Root.HashSeed = seed;
+        List<Item> items = fields.ConvertAll(field => new Item(KeyOf(field.Name.Span), field.Value));
+        bool staysUnsorted = items.Count <= MaxUnsortedFields && FitsInLeaf(fields);
+        tree.Fill(items, sorts: !staysUnsorted);
+    }
 
     private byte[] KeyOf(ReadOnlySpan<byte> name)
     {

@@ -33,8 +33,8 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
     /// <summary>True if the tree is a single leaf.</summary>
     public bool IsLeaf => root.Page.IsLeaf;
 
-    /// <summary>The bytes that a single leaf can still take before it is split.</summary>
-    public int FreeBytesOfLeaf => maxSingleLeafBytes - root.Page.SizeBytes;
+    /// <summary>The size up to which the tree stays a single leaf.</summary>
+    public int MaxSingleLeafBytes => maxSingleLeafBytes;
 
     // Pages are split into pieces of this size, and merged up to it. The rest of a page is room for new items.
     private int FillBytes => pages.PageSplitBytes / 4 * 3;
@@ -147,7 +147,9 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
         AdjustHeight();
     }
 
-    /// <summary>Gives an empty tree its items. That is much faster than inserting each.</summary>
+    /// <summary>
+    /// Replaces all items of a tree that has no stored page below its root. That is much faster than inserting each.
+    /// </summary>
     /// <param name="items">The items. The tree keeps the list.</param>
     /// <param name="sorts">True to sort them by their keys.</param>
     public void Fill(List<Item> items, bool sorts)
@@ -485,7 +487,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
     private void AdjustHeight()
     {
         pages.CountWork(KeySpace.LookupWork);
-        while (IsLeaf ? FreeBytesOfLeaf < 0 : IsTooLarge(root.Page))
+        while (IsLeaf ? root.Page.SizeBytes > maxSingleLeafBytes : IsTooLarge(root.Page))
         {
             root.Page = Page.Of(Split(root.Page));
         }

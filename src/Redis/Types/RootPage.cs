@@ -11,7 +11,7 @@ internal sealed class RootPage
     /// <summary>The highest number that a page of the tree has had. Numbers are never used again.</summary>
     public long LastNumber { get; set; }
 
-    /// <summary>The seed for the hash codes of fields; 0 if the tree has none.</summary>
+    /// <summary>The seed for the hash codes of fields (<see cref="HashSeeds"/>); 0 if the tree has none.</summary>
     public long HashSeed { get; set; }
 
     /// <summary>The array that this tree was read from or saved as; null after a change.</summary>

@@ -17,6 +17,8 @@ internal sealed class SortedSet(Collection collection)
     // Up to these limits, the items of a removed range leave the index at once. Each can cost the write of a page.
     private const int MaxBytesRemovedAtOnce = 1 << 20;
 
+    private const int MaxBytesCleanedAtOnce = 256 << 10;
+
     private int MaxItemsRemovedAtOnce => collection.PageSplitBytes / 4;
 
     public long Count => Members.Count;
@@ -101,7 +103,7 @@ internal sealed class SortedSet(Collection collection)
     }
 
     /// <inheritdoc cref="FieldTable.Scan"/>
-    public List<Member> Scan(long cursor, long count, out long next)
+    public List<Member> Scan(FieldScan scan, out long next)
     {
         if (Members.IsLeaf && Count <= FieldTable.MaxUnsortedMembers)
         {
@@ -109,7 +111,7 @@ internal sealed class SortedSet(Collection collection)
             return [.. Read(rank: 0, Count)];
         }
 
-        List<Field> items = Index.Scan(cursor, count, out next);
+        List<Field> items = Index.Scan(scan, out next);
         items.RemoveAll(IsStale);
         return items.ConvertAll(MemberOf);
     }
@@ -117,7 +119,8 @@ internal sealed class SortedSet(Collection collection)
     /// <summary>Checks some items of the index, and removes the stale ones. Returns the next cursor, or 0.</summary>
     public long CleanIndex(long cursor, int count)
     {
-        List<Field> items = Index.Scan(cursor, count, out long next);
+        var scan = new FieldScan(cursor, count, MaxBytesCleanedAtOnce, static item => ScoreBytes + item.Name.Length);
+        List<Field> items = Index.Scan(scan, out long next);
         items.FindAll(IsStale).ForEach(item => Index.Remove(item.Name.Span));
         collection.Index.Save();
 

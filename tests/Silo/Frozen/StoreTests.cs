@@ -291,6 +291,7 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         await AssertNoPagesWithoutKeyAsync(store);
 
         await AssertRepliesAsync(client, Writes());
+        await AssertScanSurvivesRebuildAsync(client);
         await AssertIntactAsync(store);
     }
 
@@ -362,6 +363,25 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         {
             Assert.Equal($"{command}: {reply}", $"{command}: {await client.AskAsync(command)}");
         }
+    }
+
+    private static async Task AssertScanSurvivesRebuildAsync(Wire client)
+    {
+        HashSet<string> found = [];
+        string cursor = "0";
+        int replies = 0;
+        do
+        {
+            string reply = await client.AskAsync($"ZSCAN paged-zset {cursor} COUNT 50");
+            string[] words = reply.Split([' ', '[', ']'], StringSplitOptions.RemoveEmptyEntries);
+            cursor = words[0];
+            found.UnionWith(words);
+            replies++;
+            Assert.StartsWith(":", await client.AskAsync("ZUNIONSTORE paged-zset 1 paged-zset"));
+        } while (cursor != "0" && replies < Count);
+
+        Assert.Equal("0", cursor);
+        Assert.Empty(Each(static i => $"m{i}", first: 100).Split(' ').Except(found));
     }
 
     private static async Task AssertRepeatsChangeNothingAsync(RedisTestServer server, Wire client, RocksStore store)

@@ -50,6 +50,9 @@ public static class SystemKeys
     /// <summary>The system key of the <see cref="History.DeploymentFence"/>.</summary>
     public const string DeploymentFence = "\0m";
 
+    /// <summary>The system key of the secret seed of paged hashes and sets. Its value is a decimal number.</summary>
+    public const string HashSeed = "\0t";
+
     private const string RecordPrefix = "\0r";
     private const string ShortRecordPrefix = "\0s";
     private const string PagePrefix = "\0p";
@@ -136,8 +139,9 @@ public static class SystemKeys
             : TaskKind.None;
 
     /// <summary>
-    /// Returns whether the digest of a store covers a key: all keys of users, pages, tasks, scripts, histories and the
-    /// flags of events. Each master purges idempotency records at its own time, so the digest cannot cover those.
+    /// Returns whether the digest of a store covers a key: all keys of users, pages, tasks, scripts, histories, the
+    /// flags of events and the seed. Each master purges idempotency records at its own time, so the digest cannot cover
+    /// those.
     /// </summary>
     public static bool IsInDigest(string key) =>
         !IsSystem(key)
@@ -145,7 +149,7 @@ public static class SystemKeys
         || HasPrefix(key, TaskPrefix)
         || HasPrefix(key, ScriptPrefix)
         || IsHistory(key)
-        || key is EventFlags or HistoryCoverage or TimeJump or DeploymentFence;
+        || key is EventFlags or HistoryCoverage or TimeJump or DeploymentFence or HashSeed;
 
     /// <summary>Describes the kind of a system key if this version does not know it. Otherwise returns null.</summary>
     public static string? DescribeIfUnknown(string key)
@@ -165,7 +169,7 @@ public static class SystemKeys
             || HasPrefix(key, ScriptPrefix)
             || HasPrefix(key, EvictionPrefix)
             || key is IdempotencyExpiredThrough or ShortIdempotencyExpiredThrough
-            || key is EventFlags or HistoryCoverage or TimeJump or DeploymentFence;
+            || key is EventFlags or HistoryCoverage or TimeJump or DeploymentFence or HashSeed;
         return isKnown ? null : $"a system key of kind '{key[1..Math.Min(2, key.Length)]}'";
     }
 

@@ -1,6 +1,4 @@
-using System.Text;
 using Diststore.Core.Model.Entries;
-using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 
@@ -139,34 +137,6 @@ internal static class CollectionCommands
         }
     }
 
-    /// <summary>HSCAN, SSCAN and ZSCAN. As in Redis, the pattern filters elements after they were read.</summary>
-    public static void Scan(CommandContext context)
-    {
-        long cursor = ScanOptions.ReadCursor(context[2]);
-        Collection collection = context.Open();
-        ValueKind kind = collection.Kind;
-        List<Field> fields = [];
-        long next = 0;
-        bool hasValues = false;
-
-        // Redis ignores the options if the key does not exist.
-        if (collection.Items.Count > 0)
-        {
-            var options = ScanOptions.Read(context.Arguments, cursorAt: 2, allowsNoValues: kind == ValueKind.Hash);
-            hasValues = kind != ValueKind.Set && !options.OmitsValues;
-            fields =
-                kind == ValueKind.SortedSet
-                    ? new SortedSet(collection).Scan(cursor, options.Count, out next).ConvertAll(FieldOf)
-                    : new FieldTable(collection).Scan(cursor, options.Count, out next);
-            fields.RemoveAll(field => !Glob.Matches(options.Pattern, field.Name.Span, context.Keys));
-        }
-
-        context.Reply.Array(2);
-        context.Reply.Bulk(Numbers.Format(next));
-        context.Reply.Array(hasValues ? 2 * fields.Count : fields.Count);
-        fields.ForEach(field => WriteField(context.Reply, field, hasValues));
-    }
-
     private static void Count(CommandContext context)
     {
         ValueFormat? format = context.FindKey()?.Format;
@@ -176,8 +146,4 @@ internal static class CollectionCommands
         );
         context.Reply.Integer(format?.Length ?? 0);
     }
-
-    // A scan returns scores as strings, also in RESP3.
-    private static Field FieldOf(Member member) =>
-        new(member.Name, Encoding.ASCII.GetBytes(Numbers.Format(member.Score)));
 }

@@ -27,7 +27,7 @@ internal static class HashCommands
         new("hkeys", 2, ReadsValues, static context => GetEach(context, static field => field.Name)),
         new("hvals", 2, ReadsValues, static context => GetEach(context, static field => field.Value)),
         new("hrandfield", -2, Read, SampleFields),
-        new("hscan", -3, Read, Scan),
+        new("hscan", -3, Read, CollectionScan.Evaluate),
     ];
 
     // Returns the number of new fields. As in Redis, the same value again counts as a change for WATCH.

@@ -21,7 +21,7 @@ internal static class SetCommands
         new("smismember", -3, Read, ContainsEach),
         new("smembers", 2, ReadsValues, static context => WriteMembers(context, OpenFields(context))),
         new("srandmember", -2, Read, SampleFields),
-        new("sscan", -3, Read, Scan),
+        new("sscan", -3, Read, CollectionScan.Evaluate),
         .. SpecsOf("sunion", SetOperation.Union),
         .. SpecsOf("sinter", SetOperation.Intersection),
         .. SpecsOf("sdiff", SetOperation.Difference),
@@ -59,8 +59,8 @@ internal static class SetCommands
         long rank = 0;
         for (long i = 0; i < count; i++)
         {
-            // Further members are neighbors, which share pages. Members are ordered by a randomly seeded hash function,
-            // so neighbors are a random sample too.
+            // Further members are neighbors, which share pages. Members are ordered by a hash function, so
+            // neighbors are a random sample too.
             rank = i < MaxScatteredPops ? context.Keys.Random.NextInt64(members.Count) : rank % members.Count;
             context.Reply.Bulk(members[rank].Name.Span);
             set.Items.Remove(rank);

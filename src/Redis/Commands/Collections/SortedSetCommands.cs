@@ -27,7 +27,7 @@ internal static class SortedSetCommands
         new("zrank", -3, Read, static context => GetRank(context, Side.Left)),
         new("zrevrank", -3, Read, static context => GetRank(context, Side.Right)),
         new("zrandmember", -2, Read, SampleMembers),
-        new("zscan", -3, Read, Scan),
+        new("zscan", -3, Read, CollectionScan.Evaluate),
         .. SortedSetRanges.Specs,
         .. SpecsOf("zunion", SetOperation.Union),
         .. SpecsOf("zinter", SetOperation.Intersection),
