@@ -1,7 +1,5 @@
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.History;
-using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Commands.Keys;
@@ -17,17 +15,13 @@ namespace Diststore.Redis;
 /// at a time may evaluate scripts.
 /// </summary>
 /// <param name="pageBytes">The size at which a page of a collection is split.</param>
-/// <param name="log">Receives the unexpected exceptions of commands.</param>
-public sealed partial class CommandEngine(int pageBytes = Collection.DefaultPageBytes, ILogger? log = null)
-    : ICommandEngine
+public sealed partial class CommandEngine(int pageBytes = Collection.DefaultPageBytes) : ICommandEngine
 {
     [ThreadStatic]
     private static RespWriter? _threadReply; // reused, so that a command allocates only its reply
 
     private readonly ScanCursors _cursors = new();
     private readonly ScriptCommands _scripts = new();
-    private readonly Lock _lock = new();
-    private readonly RetryLog _failureLogFilter = new(); // guarded by _lock
 
     /// <inheritdoc/>
     public bool IsValid(Command command) =>
@@ -50,30 +44,8 @@ public sealed partial class CommandEngine(int pageBytes = Collection.DefaultPage
         reply.MaxBytes = keys.MaxReplyBytes;
         try
         {
-            ExecuteOrRollBack(command, keys, reply, isQuotaEnforced: true);
+            ExecuteOrRevert(command, keys, reply, isQuotaEnforced: true);
             return new CommandResult(reply.Outcome, reply.Written.ToArray(), Hits: keys.Hits, Misses: keys.Misses);
-        }
-        catch (TooCostlyException)
-        {
-            return new CommandResult(CommandStatus.TooCostly, Reply: null);
-        }
-        catch (WorkLimitException limit)
-        {
-            string subject = client?.QueuedCommands is null ? "ERR the command" : "EXECABORT the transaction";
-            string setting = limit.Kind switch
-            {
-                LimitKind.Time when keys.Limits.IsLarge => " (Redis:MaxCommandTime)",
-                LimitKind.Bytes when keys.Limits.IsLarge => " (Redis:MaxCommandBytes)",
-                _ => "",
-            };
-            CommandResult error = ErrorOf($"{subject} was stopped and has changed nothing: {limit.Message}{setting}");
-            return error with { IsOverLimit = limit.Kind != LimitKind.Fixed };
-        }
-        catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
-        {
-            // Otherwise one command could stop the primary, and then the next primary, at which it is retried.
-            LogOnce(exception);
-            return ErrorOf(Errors.Internal(exception));
         }
         finally
         {
@@ -94,41 +66,22 @@ public sealed partial class CommandEngine(int pageBytes = Collection.DefaultPage
         };
 
     /// <summary>
-    /// Evaluates a command, a queued command of a transaction or a <c>redis.call</c>, and appends its reply. If it
-    /// fails, only this command is rolled back, and its reply is the error. Limits and failures of the store pass
-    /// through as exceptions. <paramref name="isQuotaEnforced"/> is false after a script's first write, because the
-    /// script must then complete.
+    /// Evaluates a queued command of a transaction or a <c>redis.call</c>, and appends its reply. If it fails, only this
+    /// command is rolled back, and its reply is the error. Limits and failures of the store pass through as exceptions.
+    /// <paramref name="isQuotaEnforced"/> is false after a script's first write, because the script must then complete.
     /// </summary>
-    internal void ExecuteOrRollBack(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)
+    internal void ExecuteNested(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)
     {
-        keys.CountWork(KeySpace.LookupWork + command.SizeBytes);
-        int replyStart = reply.Length;
-        bool isDone = false;
         keys.SetSavepoint();
         try
         {
-            Dispatch(command, keys, reply, isQuotaEnforced);
-            isDone = true;
-        }
-        catch (CommandException error)
-        {
-            reply.Truncate(replyStart);
-            reply.Error(error.Message);
+            ExecuteOrRevert(command, keys, reply, isQuotaEnforced);
         }
         finally
         {
-            if (isDone)
-            {
-                keys.ReleaseSavepoint();
-            }
-            else
-            {
-                keys.RollBack();
-            }
+            keys.ReleaseSavepoint(); // after an exception, the runner rolls the whole command back
         }
     }
-
-    private static CommandResult ErrorOf(string text) => new(CommandStatus.Error, RespWriter.ErrorOf(text));
 
     private static bool Grows(Command command) =>
         command is ClientCommand client && client.Flags.HasFlag(CommandFlags.Grows);
@@ -184,6 +137,22 @@ public sealed partial class CommandEngine(int pageBytes = Collection.DefaultPage
             && IsValid(queued)
             && queued.Cost <= command.Cost
             && (queued.IsQuery || !command.IsQuery);
+    }
+
+    private void ExecuteOrRevert(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)
+    {
+        keys.CountWork(KeySpace.LookupWork + command.SizeBytes);
+        int replyStart = reply.Length;
+        try
+        {
+            Dispatch(command, keys, reply, isQuotaEnforced);
+        }
+        catch (CommandException error)
+        {
+            keys.Revert();
+            reply.Truncate(replyStart);
+            reply.Error(error.Message);
+        }
     }
 
     private void Dispatch(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)
@@ -256,7 +225,7 @@ public sealed partial class CommandEngine(int pageBytes = Collection.DefaultPage
         reply.Array(queuedCommands.Length);
         foreach (Command queued in queuedCommands)
         {
-            ExecuteOrRollBack(queued, keys, reply, isQuotaEnforced: true);
+            ExecuteNested(queued, keys, reply, isQuotaEnforced: true);
         }
     }
 
@@ -269,22 +238,6 @@ public sealed partial class CommandEngine(int pageBytes = Collection.DefaultPage
 
         return null;
     }
-
-    // Logs a repeated failure only once. Otherwise a client that repeats the command could fill the log.
-    private void LogOnce(Exception exception)
-    {
-        string trace = ExceptionText.TraceOf(exception);
-        lock (_lock)
-        {
-            if (log is not null && _failureLogFilter.OnFailure(trace))
-            {
-                LogFailed(log, trace);
-            }
-        }
-    }
-
-    [LoggerMessage(68, LogLevel.Error, "A command has failed because of an internal error: {Trace}")]
-    private static partial void LogFailed(ILogger logger, string trace);
 
     [LoggerMessage(69, LogLevel.Warning, "Dropped an element whose blocking pop was not acknowledged: {Reason}")]
     private static partial void LogDropped(ILogger logger, string reason);

@@ -63,7 +63,7 @@ internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, S
         // After its first write, a script must be able to complete.
         bool isQuotaEnforced = !flags.IgnoresQuota && CountWrites(script.Keys) == _writesBefore;
         Command command = spec.ToCommand(arguments, keys, reply.Protocol, _scope);
-        engine.ExecuteOrRollBack(command, script.Keys, reply, isQuotaEnforced);
+        engine.ExecuteNested(command, script.Keys, reply, isQuotaEnforced);
     }
 
     // A message is allowed in a full store, so it must not count as the first write.

@@ -364,7 +364,7 @@ internal sealed class Dispatcher(Session session)
             session.OnError(failure.Text);
             WriteFailure(command, failure);
         }
-        else if (Errors.TextOf(command.Result!.Value) is { } error)
+        else if (command.Result!.Value.ReadError() is { } error)
         {
             session.OnError(error);
             command.Failure = command.Data!.Cost == CostClass.Script ? ScriptFailure : new Failure(error);

@@ -1,6 +1,7 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Core.Model.Commands;
+using Microsoft.Extensions.Logging.Abstractions;
 
 #pragma warning disable IDE0130 // each test that has a Write gets these extensions
 namespace Diststore.Core.Model.Writes;
@@ -58,14 +59,14 @@ internal static class TestWrites
         {
             Time = TimeProvider.System,
             Settings = null!,
-            Services = null!,
+            Services = new HostServices(),
             Store = null!,
             Disk = null!,
             Transport = null!,
             Scheduler = null!,
             Clock = null!,
             Random = null!,
-            Log = null!,
+            Log = NullLogger.Instance,
             Events = null!,
             Instruments = null!,
             Self = null!,

@@ -9,6 +9,7 @@ using Diststore.Redis.Scripts;
 using Diststore.RedisApi;
 using Diststore.RedisApi.Sessions;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 using KeraLua;
 
 namespace Diststore.Fuzz;
@@ -97,7 +98,7 @@ internal static class RedisTargets
         byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), "0"u8.ToArray(), input];
         var spec = (DataCommandSpec)DataCommands.Table.Find(arguments)!;
         ClientCommand command = spec.ToCommand(arguments, keys: [], protocol: 2, new KeyScope(0, KeyRights.All));
-        string reply = Encoding.Latin1.GetString(Engine.Execute(command, NewKeySpace()).Reply!);
+        string reply = Encoding.Latin1.GetString(Engine.Run(command, NewKeySpace()).Reply!);
 
         // As in Redis, cmsgpack.pack turns a deeply nested table into nil, even if it is a key.
         Assert.Matches("^:[01]|^-ERR table index is nil|was stopped and has changed nothing", reply);
@@ -124,7 +125,7 @@ internal static class RedisTargets
         {
             space.BeginCommand(MaxValueBytes);
             KeyScope? scope = spec.Has(CommandFlags.Scans) ? new KeyScope(0, KeyRights.All) : null;
-            byte[] reply = Engine.Execute(spec.ToCommand(arguments, keys, protocol: 2, scope), space).Reply!;
+            byte[] reply = Engine.Run(spec.ToCommand(arguments, keys, protocol: 2, scope), space).Reply!;
             Assert.False(reply.AsSpan().StartsWith("-ERR internal error"u8), Encoding.Latin1.GetString(reply));
         }
     }

@@ -138,7 +138,7 @@ public sealed class BatchTests : IDisposable
             expected[field] = new string('v', random.Next(1, 200)); // lengths of one and of two bytes
             bool deletes = random.Next(4) == 0 && expected.Remove(field);
             string command = deletes ? $"HDEL hash {field}" : $"HSET hash {field} {expected[field]}";
-            engine.Execute(TestCommands.Parse(command), keys);
+            engine.Run(TestCommands.Parse(command), keys);
 
             RootPage stored = CollectionValues.ReadTrees(count: 1, keys.ValueOf("hash") ?? [0, 0, 0, 0])[0];
             Assert.Equal(
@@ -151,7 +151,7 @@ public sealed class BatchTests : IDisposable
         Assert.All(expected, pair =>
             Assert.EndsWith(
                 $" {pair.Value}",
-                engine.Execute(TestCommands.Parse($"HGET hash {pair.Key}"), keys).Text(),
+                engine.Run(TestCommands.Parse($"HGET hash {pair.Key}"), keys).Text(),
                 StringComparison.Ordinal
             )
         );
@@ -241,14 +241,14 @@ public sealed class BatchTests : IDisposable
     [Fact]
     public void An_internal_error_of_a_command_is_logged_once_with_its_stack_and_without_its_key()
     {
-        var engine = new CommandEngine(log: _log);
+        var runner = new CommandRunner(new CommandEngine(), _log);
         var damaged = new Entry("secret", [0x80], new ValueFormat((byte)ValueKind.Hash, null), new LogPosition(1, 1));
         var keys = new KeySpace(new() { ["secret"] = KeyState.Of(damaged) }, default, _time, seed: 1);
 
-        engine.Execute(TestCommands.Parse("HGETALL secret"), keys);
-        CommandResult result = engine.Execute(TestCommands.Parse("HGETALL secret"), keys);
+        runner.Run(TestCommands.Parse("HGETALL secret"), keys);
+        CommandResult result = runner.Run(TestCommands.Parse("HGETALL secret"), keys);
 
-        Assert.StartsWith("ERR internal error", Errors.TextOf(result), StringComparison.Ordinal);
+        Assert.StartsWith("ERR internal error", result.ReadError(), StringComparison.Ordinal);
         string logged = Assert.Single(_log.AllOf(68));
         Assert.Matches(@"Exception.*\n +at ", logged);
         Assert.DoesNotContain("secret", logged, StringComparison.Ordinal);

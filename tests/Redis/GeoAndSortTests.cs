@@ -124,7 +124,7 @@ public sealed class GeoAndSortTests
         long before = _keys.Work;
         Execute("SORT list");
         _keys.MaxWork = _keys.Work + ((_keys.Work - before) * 9 / 10);
-        Assert.Equal(CommandStatus.TooCostly, _engine.Execute(TestCommands.Parse("SORT list"), _keys).Status);
+        Assert.Equal(CommandStatus.TooCostly, _engine.Run(TestCommands.Parse("SORT list"), _keys).Status);
     }
 
     [Theory]
@@ -149,5 +149,5 @@ public sealed class GeoAndSortTests
         Assert.All(refused, static reply => Assert.StartsWith("-NOPERM", reply, StringComparison.Ordinal));
     }
 
-    private string Execute(string text) => _engine.Execute(TestCommands.Parse(text), _keys).Text();
+    private string Execute(string text) => _engine.Run(TestCommands.Parse(text), _keys).Text();
 }

@@ -231,7 +231,7 @@ public sealed class ScanTests
         var keys = new KeySpace([], now: default, time, seed: 1) { Store = slow };
         Command script = TestCommands.Parse("EVAL for\ti=1,300\tdo\tredis.call('scan',0)end 0");
 
-        Assert.EndsWith("more than 1 s", new CommandEngine().Execute(script, keys).Text(), StringComparison.Ordinal);
+        Assert.EndsWith("more than 1 s", new CommandEngine().Run(script, keys).Text(), StringComparison.Ordinal);
     }
 
     private static string[] Names(int count) =>

@@ -452,7 +452,7 @@ public sealed class ScriptFunctionTests
         {
             Store = DispatchProxy.Create<IKeyReader, FailingStore>(),
         };
-        return Encoding.Latin1.GetString(_evaluator.Execute(command, keys).Reply!);
+        return Encoding.Latin1.GetString(_evaluator.Run(command, keys).Reply!);
     }
 
     private LuaSandbox Sandbox()

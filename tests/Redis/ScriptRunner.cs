@@ -19,7 +19,7 @@ internal sealed class ScriptRunner
         {
             Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
         };
-        byte[] reply = _engine.Execute(TestCommands.ScriptCommand(arguments, []), keys).Reply!;
+        byte[] reply = _engine.Run(TestCommands.ScriptCommand(arguments, []), keys).Reply!;
         return Encoding.Latin1.GetString(reply).Split("\r\n")[^2];
     }
 

@@ -108,7 +108,7 @@ public sealed class ScriptTests
         {
             byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), [(byte)'1'], [(byte)'k']];
             keys.BeginCommand(Command.MaxBytes);
-            byte[] reply = evaluator.Execute(TestCommands.ScriptCommand(arguments, ["k"]), keys).Reply!;
+            byte[] reply = evaluator.Run(TestCommands.ScriptCommand(arguments, ["k"]), keys).Reply!;
             return Encoding.UTF8.GetString(reply);
         }
     }
@@ -306,7 +306,7 @@ public sealed class ScriptTests
         void Load(string script, string prefix)
         {
             byte[][] arguments = ["SCRIPT"u8.ToArray(), "LOAD"u8.ToArray(), Encoding.UTF8.GetBytes(script)];
-            engine.Execute(TestCommands.ScriptCommand(arguments, [], prefix), keys);
+            engine.Run(TestCommands.ScriptCommand(arguments, [], prefix), keys);
         }
     }
 
@@ -325,7 +325,7 @@ public sealed class ScriptTests
     private static string Evaluate(KeySpace keys, params string[] arguments)
     {
         ClientCommand command = TestCommands.ScriptCommand([.. arguments.Select(Encoding.UTF8.GetBytes)], [], "own/");
-        return Encoding.UTF8.GetString(new CommandEngine().Execute(command, keys).Reply!);
+        return Encoding.UTF8.GetString(new CommandEngine().Run(command, keys).Reply!);
     }
 
     private static string DigestOf(string script) => ScriptStore.DigestOf(Encoding.UTF8.GetBytes(script));

@@ -365,7 +365,7 @@ public sealed class StreamTests
         {
             Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
         };
-        byte[] reply = new CommandEngine().Execute(command, keys).Reply!;
+        byte[] reply = new CommandEngine().Run(command, keys).Reply!;
         _written = [.. keys.Commit().Select(static entry => entry.Key)];
 
         return reply;

@@ -6,7 +6,6 @@ using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Silo.Tests;
 
@@ -418,7 +417,7 @@ public sealed class SettingsTests
     public void Only_a_single_node_without_a_cluster_is_standalone(bool expected, params string[] arguments)
     {
         SiloSettings node = Startup.Read(arguments).Nodes[0];
-        Assert.Equal(expected, node.ToHostServices(NullLoggerFactory.Instance).IsStandalone);
+        Assert.Equal(expected, node.ToHostServices().IsStandalone);
     }
 
     private static IReadOnlyList<SiloSettings> Read(params (string Name, string Value)[] given) =>

@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
@@ -30,6 +31,9 @@ internal sealed class NodeContext
     public required NodeSettings Settings { get; init; }
 
     public required HostServices Services { get; init; }
+
+    /// <summary>Runs the commands of batches and queries. Thread-safe.</summary>
+    public CommandRunner Runner => field ??= new CommandRunner(Services.Commands, Log);
 
     /// <summary>The current cluster-wide settings. Another thread can replace them between two reads.</summary>
     public IClusterSettings ClusterSettings => Services.Configuration?.Settings ?? Settings;

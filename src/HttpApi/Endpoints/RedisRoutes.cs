@@ -177,7 +177,7 @@ internal sealed class RedisRoutes(ClusterCalls cluster)
 
     private static ApiProblem? ProblemOf(CommandResult result)
     {
-        if (Errors.TextOf(result) is { } error)
+        if (result.ReadError() is { } error)
         {
             string detail = error == Errors.WrongType ? "the key is no collection; read it at /v1/kv" : error;
             return new(StatusCodes.Status409Conflict, ProblemType.Conflict, detail);

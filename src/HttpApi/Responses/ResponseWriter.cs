@@ -168,6 +168,11 @@ internal static class ResponseWriter
                 ProblemType.Busy,
                 $"nothing was done: {result.Detail ?? "too many writes are waiting"}"
             ),
+            WriteOutcome.EvaluationFailed => new ApiProblem(
+                StatusCodes.Status500InternalServerError,
+                ProblemType.Failed,
+                $"nothing was done: {result.Detail}; see the primary's log"
+            ),
             _ => UnknownOutcome(result),
         };
 

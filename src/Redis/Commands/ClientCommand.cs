@@ -86,4 +86,6 @@ internal sealed record ClientCommand(
             return bytes;
         }
     }
+
+    protected override string ErrorSubject => QueuedCommands is null ? base.ErrorSubject : "EXECABORT the transaction";
 }

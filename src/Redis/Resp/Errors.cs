@@ -1,5 +1,4 @@
 using System.Text;
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 
@@ -31,15 +30,6 @@ internal static class Errors
         keys.GrowthRefusal == WriteRefusal.DiskLow
             ? OutOfMemory + RefusalText.DiskLow
             : OutOfMemory + "the data has reached Data:MaxBytes";
-
-    /// <summary>Returns the error for an unexpected exception.</summary>
-    public static string Internal(Exception exception) => $"ERR internal error: {ExceptionText.SummaryOf(exception)}";
-
-    /// <summary>Returns the text of a result's error; null for any other result.</summary>
-    public static string? TextOf(CommandResult result) =>
-        result is { Status: CommandStatus.Error, Reply: { } reply }
-            ? Encoding.UTF8.GetString(reply.AsSpan(1..^2))
-            : null;
 
     public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
 

@@ -33,7 +33,7 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>The written bytes. They are valid until the next write or <see cref="Clear"/>.</summary>
     public ReadOnlyMemory<byte> Written => _buffer.AsMemory(0, Length);
 
-    public static byte[] ErrorOf(string text) => Encode(reply => reply.Error(text));
+    public static byte[] ErrorOf(string text) => CommandResult.OfError(text).Reply!;
 
     /// <summary>Returns the bytes that a function writes.</summary>
     public static byte[] Encode(Action<RespWriter> write)
@@ -79,10 +79,7 @@ internal sealed class RespWriter(int protocol = 2)
 
     public void Status(string text) => Raw(Encoding.UTF8.GetBytes($"+{text}\r\n"));
 
-    /// <summary>
-    /// Writes an error. The first word of the text is the error code. The text may quote the client, so line ends are
-    /// replaced.
-    /// </summary>
+    /// <summary>Writes an error. The first word of the text is the error code.</summary>
     public void Error(string text)
     {
         if (Length == 0)
@@ -90,8 +87,7 @@ internal sealed class RespWriter(int protocol = 2)
             Outcome = CommandStatus.Error;
         }
 
-        string line = text.Replace('\r', ' ').Replace('\n', ' ');
-        Raw(Encoding.UTF8.GetBytes($"-{line}\r\n"));
+        Raw(ErrorOf(text));
     }
 
     public void Integer(long number) => WriteHeader(':', number);

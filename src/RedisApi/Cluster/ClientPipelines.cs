@@ -145,7 +145,7 @@ internal sealed class ClientPipelines(
         } while (outcome.IsPostponed); // the end of the wait is another failure
 
         PipelineResult result = outcome.Result ?? throw outcome.Failure!.ToException();
-        CommandContext.RequireNoError(Errors.TextOf(result.Results[0]));
+        CommandContext.RequireNoError(result.Results[0].ReadError());
         return result;
     }
 

@@ -27,7 +27,7 @@ internal sealed class FlushCommand(Session session, int? database)
             Origin = session.Origin,
         };
         CommandResult result = (await session.Pipelines.SendAloneAsync(flush)).Results[0];
-        CommandContext.RequireNoError(Errors.TextOf(result));
+        CommandContext.RequireNoError(result.ReadError());
         if (Flush.Read(result.Reply!) is { } rest)
         {
             await ContinueAsync(rest);

@@ -273,7 +273,7 @@ internal sealed class CommandQueue(Session session)
             MaxValueBytes = Services.MaxValueBytes,
             MaxWork = MaxLocalWork + valueBytes,
         };
-        CommandResult result = Services.Engine.Execute(command.Data!, keys);
+        CommandResult result = Services.Runner.Run(command.Data!, keys);
         command.Result = result.Status == CommandStatus.TooCostly || result.IsOverLimit ? null : result;
         return keys.Work;
     }

@@ -51,6 +51,7 @@ internal sealed class RedisServices
         Tracker = new KeyTracker(Cluster, Pushes, MessageRouter, Waiters);
         Announcer = new PrimaryAnnouncer(Cluster, locator, MessageRouter, ConnectedGroups, OnPrimaryLost);
         Counters = new RedisCounters(time);
+        Runner = new CommandRunner(new CommandEngine(), logger);
         Random = random;
         MaxValueBytes = maxValueBytes;
         stopping.Register(() => _ = CloseAfterPopsAsync());
@@ -75,7 +76,7 @@ internal sealed class RedisServices
     public PrimaryAnnouncer Announcer { get; }
 
     /// <summary>Evaluates the reads that need no B+tree pages of a collection.</summary>
-    public CommandEngine Engine { get; } = new();
+    public CommandRunner Runner { get; }
 
     public Random Random { get; }
 

@@ -119,6 +119,7 @@ public sealed class WriteCalls
                 // minutes.
                 case WriteOutcome.Unknown or WriteOutcome.Unavailable:
                 case WriteOutcome.Busy when isInDoubt || result.Committed is null:
+                case WriteOutcome.EvaluationFailed when isInDoubt:
                     wait.OnFailed(result.Detail, request.IsChunked);
                     break;
                 case WriteOutcome.PositionExpired when isInDoubt:
@@ -197,7 +198,7 @@ public sealed class WriteCalls
         while (!_cluster.HasStopped)
         {
             WriteResult result = await WriteAsync(fence);
-            if (result.Outcome is not (WriteOutcome.Unknown or WriteOutcome.Unavailable or WriteOutcome.Busy))
+            if (result.Outcome is not (WriteOutcome.Unknown or WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.EvaluationFailed))
             {
                 return result;
             }

@@ -1,4 +1,3 @@
-using System.Text;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
@@ -90,6 +89,19 @@ public sealed class WriteSender
                 return new FencedResult(sent.Result with { Pipelines = [own] });
             }
 
+            if (sent.Result.Outcome == WriteOutcome.EvaluationFailed)
+            {
+                if (isAlone && pipeline is [var culprit])
+                {
+                    return FailureOf(culprit, sent.Result);
+                }
+
+                // Any command of the request can be the cause. The caller sends the rest of the pipeline afterwards.
+                pipeline = pipeline[..1];
+                isAlone = true;
+                continue;
+            }
+
             if (sent.LostWithPrimary is { } age && Array.Exists(pipeline, static one => one.Cost == CostClass.Script))
             {
                 lostPrimaries++;
@@ -124,13 +136,19 @@ public sealed class WriteSender
     public async Task<WriteResult> RunAsync(StoreCommand command, RequestWait wait, CancellationToken clientGone)
     {
         WriteResult result = (await SendAsync([command], wait, new SendOptions(ClientGone: clientGone))).Result;
-        return result.Pipelines is [{ Results: [{ Status: not CommandStatus.Ok } failed] }]
+        return result.Pipelines?[0].Results[0].ReadError() is { } error
             ? result with
             {
                 Outcome = WriteOutcome.Unavailable,
-                Detail = Encoding.UTF8.GetString(failed.Reply!).Trim('-', '\r', '\n'),
+                Detail = error,
             }
             : result;
+    }
+
+    private static FencedResult FailureOf(Command command, WriteResult refusal)
+    {
+        var failure = new PipelineResult([command.Refuse(refusal.Outcome, refusal.Detail!)], Versions: []);
+        return new FencedResult(refusal with { Outcome = WriteOutcome.Done, Pipelines = [failure] });
     }
 
     private Task<FencedResult> SendAloneAsync(Command[] pipeline, RequestWait wait, in SendOptions options) =>

@@ -137,7 +137,7 @@ internal sealed partial class NodeHostFactory(
             GuardPorts(silo.Services, identity);
         }
 
-        HostServices hostServices = settings.ToHostServices(loggers) with
+        HostServices hostServices = settings.ToHostServices() with
         {
             Configuration = clustering.Configuration,
             Warnings = () => [.. settings.CurrentWarnings, .. clustering.Configuration.Warnings],

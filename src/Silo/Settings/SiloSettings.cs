@@ -180,10 +180,10 @@ internal sealed record SiloSettings : CommonSettings
         return [.. names.Select(settings.ForNode)];
     }
 
-    public HostServices ToHostServices(ILoggerFactory loggers) =>
+    public HostServices ToHostServices() =>
         new()
         {
-            Commands = new CommandEngine(log: loggers.CreateLogger<CommandEngine>()),
+            Commands = new CommandEngine(),
             CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast, StuckTime),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
             IsStandalone = Cluster.Join.Count == 0 && SharedFolder is null, // --nodes runs a whole cluster

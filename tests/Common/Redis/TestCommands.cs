@@ -4,6 +4,7 @@ using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Tests.Common.Redis;
 
@@ -28,6 +29,10 @@ internal static class TestCommands
             protocol: 2,
             new KeyScope(Database: 0, new KeyRights(new(prefix), new(prefix)))
         );
+
+    /// <summary>Evaluates a command as a node does, so that exceptions become results.</summary>
+    public static CommandResult Run(this CommandEngine engine, Command command, KeySpace keys) =>
+        new CommandRunner(engine, NullLogger.Instance).Run(command, keys);
 
     /// <summary>Returns the reply with spaces for its line ends.</summary>
     public static string Text(this CommandResult result) =>

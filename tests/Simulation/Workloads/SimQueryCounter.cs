@@ -28,12 +28,18 @@ internal sealed class SimQueryCounter(ICommandEngine engine, AppliedLog applied)
 
     public CommandResult Execute(Command command, KeySpace keys)
     {
-        CommandResult result = engine.Execute(command, keys);
-        if (result.Status == CommandStatus.TooCostly)
+        CommandResult result;
+        try
         {
-            TooCostlyForBatches += keys.QueryTimeLimit is null ? 1 : 0;
+            result = engine.Execute(command, keys);
         }
-        else if (keys.QueryTimeLimit is null)
+        catch (TooCostlyException) when (keys.QueryTimeLimit is null)
+        {
+            TooCostlyForBatches++;
+            throw;
+        }
+
+        if (keys.QueryTimeLimit is null)
         {
             InBatches += command.IsQuery ? 1 : 0;
         }

@@ -14,10 +14,9 @@ public interface ICommandEngine
     /// </summary>
     bool IsValid(Command command);
 
-    /// <summary>Evaluates a command.</summary>
-    /// <exception cref="Stores.StoreFailedException">
-    /// The store cannot be read. All other errors are results.
-    /// </exception>
+    /// <summary>
+    /// Evaluates a command for the <see cref="CommandRunner"/>, which has set a savepoint, and handles the exceptions.
+    /// </summary>
     CommandResult Execute(Command command, KeySpace keys);
 
     /// <summary>

@@ -145,9 +145,6 @@ public sealed class KeySpace
     /// <summary>See <see cref="ClusterClock.Doubt"/>. Meanwhile no key gets a new expiry time.</summary>
     internal string? TimeDoubt { get; init; }
 
-    /// <summary>The reason why the current command was stopped by <see cref="MustWait"/>.</summary>
-    internal string? WaitReason { get; private set; }
-
     /// <summary>The store; null if all entries that are needed were read ahead.</summary>
     internal IKeyReader? Store { get; set; }
 
@@ -203,6 +200,9 @@ public sealed class KeySpace
         get => field ?? throw new TooCostlyException();
         init;
     } = [];
+
+    /// <summary>True while a savepoint is open. The first change that gets its version closes all of them.</summary>
+    internal bool CanRollBack => _savepointCount > 0;
 
     /// <summary>True while a command of a transaction or of a script runs.</summary>
     internal bool IsNested => _savepointCount > 1;
@@ -500,8 +500,14 @@ public sealed class KeySpace
     /// <summary>Removes the innermost savepoint, and reverts the changes and messages since.</summary>
     public void RollBack()
     {
+        Revert();
         _savepointCount--;
-        Savepoint savepoint = _savepoints[_savepointCount];
+    }
+
+    /// <summary>Reverts the changes and messages since the innermost savepoint, which stays open.</summary>
+    public void Revert()
+    {
+        Savepoint savepoint = _savepoints[_savepointCount - 1];
         foreach ((string key, Change? former) in savepoint.PreviousChanges)
         {
             _changed.Remove(key);
@@ -511,6 +517,7 @@ public sealed class KeySpace
             }
         }
 
+        savepoint.PreviousChanges.Clear();
         Counters counters = savepoint.Counters;
         _privateValues?.RollBack(counters.ChangesInPlace);
         WriteCount = counters.Writes;
@@ -527,18 +534,10 @@ public sealed class KeySpace
         }
     }
 
-    /// <summary>Returns the exception that ends a command without a result. Its sender tries again later.</summary>
-    internal TooCostlyException MustWait(string reason)
-    {
-        WaitReason = reason;
-        return new TooCostlyException();
-    }
-
     /// <summary>Begins the next command, which has limits of its own.</summary>
     internal void BeginCommand(long maxValueBytes, string? writer = null)
     {
         _writer = writer;
-        WaitReason = null;
         MaxValueBytes = maxValueBytes;
         _commandNumber++;
         _readBytes = 0;
@@ -554,6 +553,11 @@ public sealed class KeySpace
     /// </summary>
     internal void TakeChanges(Action<Entry, string?> take)
     {
+        if (CanRollBack && _savepoints[0].PreviousChanges.Count > 0)
+        {
+            _savepointCount = 0;
+        }
+
         foreach (Change change in _changed.Values)
         {
             EntryHeader header = change.State.Header!;
@@ -649,7 +653,7 @@ public sealed class KeySpace
             EntryHeader? replacedHeader = StateOf(entry.Key).Live;
             if (TimeDoubt is not null && entry.ExpiresAt is not null && entry.ExpiresAt != replacedHeader?.ExpiresAt)
             {
-                throw MustWait(TimeDoubt);
+                throw new MustWaitException(TimeDoubt);
             }
 
             ChangedKeys?.Add(entry.Key);

@@ -34,7 +34,7 @@ public sealed partial class PendingFlushes
         PrefixDeletion[] earlier = Load(keys);
         if (earlier.Length >= MaxFlushes)
         {
-            throw keys.MustWait("too many flushes are in progress");
+            throw new MustWaitException("too many flushes are in progress");
         }
 
         // The earlier writes of this batch have higher sequences than the flush, so they are deleted now.

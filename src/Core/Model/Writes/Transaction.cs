@@ -82,6 +82,10 @@ public sealed record Transaction(
         );
 
     /// <inheritdoc/>
+    public override CommandResult Refuse(WriteOutcome outcome, string reason) =>
+        new(CommandStatus.Ok, TransactionReply.Of(new WriteResult(outcome, Version: default, Node: "", reason)));
+
+    /// <inheritdoc/>
     public override Command WithoutValues() =>
         this with
         {

@@ -69,6 +69,9 @@ public enum WriteOutcome
     /// sends the request without a token, see <see cref="CommandRequest.IsRecordOptional"/>.
     /// </summary>
     RecordsScarce = 16,
+
+    /// <summary>The evaluation has failed because of an internal error. Nothing was done.</summary>
+    EvaluationFailed = 17,
 }
 
 /// <summary>The result of a request, or of one <see cref="Transaction"/> in it.</summary>

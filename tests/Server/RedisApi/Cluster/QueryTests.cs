@@ -145,7 +145,7 @@ public sealed class QueryTests : IAsyncLifetime
         string Execute(string command)
         {
             keys.BeginCommand(Command.MaxBytes);
-            return engine.Execute(TestCommands.Parse(command), keys).Text();
+            return engine.Run(TestCommands.Parse(command), keys).Text();
         }
     }
 

@@ -1,5 +1,5 @@
+using System.Text;
 using Diststore.Cluster.Context;
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
@@ -34,6 +34,8 @@ internal sealed class PipelineEvaluator(
     private static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan MaxExtendedTime = TimeSpan.FromMilliseconds(40);
 
+    private static readonly TimeSpan LongTime = TimeSpan.FromMilliseconds(100);
+
     private static readonly TimeSpan FailedTaskDelay = TimeSpan.FromMinutes(1);
 
     private readonly long _beganAt = context.Timestamp;
@@ -49,13 +51,14 @@ internal sealed class PipelineEvaluator(
     /// <summary>True if no further command may begin.</summary>
     public bool IsFull => HasFailedTrial || keys.UsedBytes + _replyBytes >= Command.MaxBytes || IsTimeUp;
 
+    /// <summary>True if the commands so far have taken so long that none of them should be evaluated twice.</summary>
+    public bool HasTakenLong => hasTimeLimit && context.TimeSince(_beganAt) >= LongTime;
+
     private bool IsTimeUp => hasTimeLimit ? context.TimeSince(_beganAt) >= TimeLimit : keys.Work >= MaxUntimedWork;
 
     private long MaxWork => IsTrial ? MaxTrialWork : long.MaxValue;
 
     private TimeSpan TimeLimit => mayEvaluateLonger?.Invoke() == true ? MaxExtendedTime : MaxTime;
-
-    private ICommandEngine Engine => context.Services.Commands!;
 
     /// <summary>Runs an evaluation on a snapshot of the store. Without a thread, the caller runs it.</summary>
     public static async Task RunOnAsync(
@@ -173,10 +176,10 @@ internal sealed class PipelineEvaluator(
             CommandResult result = Execute(command, request.MaxBytes, batch);
             _reporter?.OnExecuted(pipeline, results.Count, request.NeedsKeyReports);
             queryReplyBytes += isQueryInBatch ? result.Reply?.Length ?? 0 : 0;
-            if (result.Status == CommandStatus.TooCostly || queryReplyBytes > MaxQueryReplyBytes)
+            if (result.Status is CommandStatus.TooCostly or CommandStatus.MustWait || queryReplyBytes > MaxQueryReplyBytes)
             {
                 HasFailedTrial |= IsTrial && result.Status == CommandStatus.TooCostly;
-                waitReason = keys.WaitReason;
+                waitReason = result.Status == CommandStatus.MustWait ? Encoding.UTF8.GetString(result.Reply!) : null;
                 break;
             }
 
@@ -214,9 +217,9 @@ internal sealed class PipelineEvaluator(
         keys.QueriedKeys = hasOtherKeys && _reporter is not null ? [] : null;
         CommandResult result = command switch
         {
-            Transaction transaction => Evaluate(transaction, batch!),
+            Transaction own => context.Runner.Run(own, keys, new TransactionEvaluator(batch!, keys, own).Evaluate),
             ResumeTask resume => Resume(resume),
-            _ => Engine.Execute(command, keys),
+            _ => context.Runner.Run(command, keys),
         };
         return result with
         {
@@ -225,18 +228,6 @@ internal sealed class PipelineEvaluator(
             OtherKeys = hasOtherKeys ? OtherKeysOf(command) : null,
             IsOverLimit = result.IsOverLimit && context.Settings.LargeLimits is not null,
         };
-    }
-
-    private CommandResult Evaluate(Transaction transaction, BatchBuilder batch)
-    {
-        try
-        {
-            return new TransactionEvaluator(batch, keys, transaction).Evaluate();
-        }
-        catch (TooCostlyException) when (IsTrial)
-        {
-            return new CommandResult(CommandStatus.TooCostly, Reply: null);
-        }
     }
 
     private string[] OtherKeysOf(Command command) =>
@@ -257,29 +248,34 @@ internal sealed class PipelineEvaluator(
         }
 
         var task = new DeferredTask(command.Kind, command.Id, state);
-        keys.SetSavepoint();
-        try
+        CommandResult result = context.Runner.Run(command, keys, () => Step(task));
+        if (result.Status == CommandStatus.Ok)
         {
-            keys.DeleteExisting(key);
-            if (Engine.Resume(task, keys, context.Log) is { } next)
-            {
-                keys.Defer(task with { State = next });
-            }
-
-            keys.ReleaseSavepoint();
-            if (task.Kind == TaskKind.RequeuePop)
-            {
-                context.Instruments.PopRequeued();
-            }
-
-            return new CommandResult(CommandStatus.Ok, Reply: []);
+            return result;
         }
-        catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
+
+        keys.Defer(task, FailedTaskDelay);
+        if (result.ReadError() is { } error)
         {
-            keys.RollBack();
-            keys.Defer(task, FailedTaskDelay);
-            context.Log.TaskFailed(ExceptionText.TraceOf(exception));
-            return new CommandResult(CommandStatus.Error, Reply: []);
+            context.Log.TaskFailed(error);
         }
+
+        return CommandResult.OfError("ERR the task has failed, and is repeated later");
+    }
+
+    private CommandResult Step(DeferredTask task)
+    {
+        keys.DeleteExisting(SystemKeys.OfTask(task.Kind, task.Id));
+        if (context.Services.Commands!.Resume(task, keys, context.Log) is { } next)
+        {
+            keys.Defer(task with { State = next });
+        }
+
+        if (task.Kind == TaskKind.RequeuePop)
+        {
+            context.Instruments.PopRequeued();
+        }
+
+        return new CommandResult(CommandStatus.Ok, Reply: []);
     }
 }

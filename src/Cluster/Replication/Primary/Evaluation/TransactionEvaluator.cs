@@ -16,7 +16,11 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
 {
     private const string NumberContentType = "text/plain";
 
-    /// <summary>Returns the result of the command. Without a known time, a write with an expiry must wait.</summary>
+    /// <summary>
+    /// Returns the result of the command. All that can exceed a limit precedes the first write, because a write that
+    /// has its version cannot be rolled back.
+    /// </summary>
+    /// <exception cref="MustWaitException">It sets an expiry, and the time is not known.</exception>
     public CommandResult Evaluate()
     {
         // Expired keys get their tombstones even if the transaction is refused.
@@ -26,14 +30,22 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
         }
 
         batch.AssignVersions();
-        WriteResult? refusal = FindRefusal();
-        if (refusal is null && keys.TimeDoubt is { } doubt && request.Operations.Any(SetsExpiry))
+        if (FindRefusal() is { } refusal)
         {
-            _ = keys.MustWait(doubt);
-            return new CommandResult(CommandStatus.TooCostly, Reply: null);
+            return new CommandResult(CommandStatus.Ok, TransactionReply.Of(refusal));
         }
 
-        return new CommandResult(CommandStatus.Ok, TransactionReply.Of(refusal ?? Perform()));
+        if (keys.TimeDoubt is { } doubt && request.Operations.Any(SetsExpiry))
+        {
+            throw new MustWaitException(doubt);
+        }
+
+        foreach (Write operation in request.Operations)
+        {
+            keys.StateOf(operation.Key, needsValue: operation.Kind != WriteKind.PutOrDelete);
+        }
+
+        return new CommandResult(CommandStatus.Ok, TransactionReply.Of(Perform()));
     }
 
     private static bool SetsExpiry(Write operation) => operation is { ExpiresAt: not null } or { TimeToLive: not null };
@@ -187,10 +199,12 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
         sum = null;
         if (operation.Kind != WriteKind.Add)
         {
-            return operation.Kind == WriteKind.Touch ? StateOf(operation.Key).Value : operation.Value;
+            return operation.Kind == WriteKind.Touch
+                ? keys.StateOf(operation.Key, needsValue: true).Value
+                : operation.Value;
         }
 
-        _ = IntegerValue.AddOrGetError(StateOf(operation.Key), operation.Increment, out long number);
+        _ = IntegerValue.AddOrGetError(StateOfNumber(operation.Key), operation.Increment, out long number);
         sum = number;
         return IntegerValue.Format(number);
     }
@@ -243,24 +257,23 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
         }
 
         // A collection equals no plain value.
-        KeyState state = StateOf(condition.Key);
-        return state.Live?.Format.Type == 0 && state.Value is { } current && current.AsSpan().SequenceEqual(expected);
+        return keys.StateOf(condition.Key).Live is { Format.Type: 0 } live
+            && live.ValueBytes == expected.Length
+            && keys.StateOf(condition.Key, needsValue: true).Value.SequenceEqual(expected);
     }
 
     private bool Holds(string key, Condition condition) => condition.Holds(keys.StateOf(key).Live?.Version);
 
-    // Has the value only if the transaction needs it.
-    private KeyState StateOf(string key) =>
-        keys.StateOf(key) is { Live: { } live, Value: null } && request.NeedsValueOf(live)
-            ? keys.StateOf(key, needsValue: true)
-            : keys.StateOf(key);
+    // Has the value only if that is short enough for a number.
+    private KeyState StateOfNumber(string key) =>
+        keys.StateOf(key, needsValue: keys.StateOf(key).Live?.ValueBytes <= IntegerValue.MaxBytes);
 
     // Returns why an operation is impossible, as a text for the caller, or null.
     private string? FindWhyImpossible(Write operation) =>
         operation.Kind switch
         {
             WriteKind.Touch when keys.StateOf(operation.Key).Live is null => "there is no such key",
-            WriteKind.Add => IntegerValue.AddOrGetError(StateOf(operation.Key), operation.Increment, out _),
+            WriteKind.Add => IntegerValue.AddOrGetError(StateOfNumber(operation.Key), operation.Increment, out _),
             _ => null,
         };
 }

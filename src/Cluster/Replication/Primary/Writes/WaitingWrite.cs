@@ -27,6 +27,9 @@ internal sealed class WaitingWrite(CommandRequest request, NodeInstruments? inst
     /// <summary>True for a large command, which runs alone and never enters the <see cref="WriteQueue"/>.</summary>
     public bool IsLarge => request.IsLarge;
 
+    /// <summary>True if the evaluation of a batch with this write has failed.</summary>
+    public bool RunsAlone { get; set; }
+
     /// <inheritdoc cref="CommandRequest.ReservationId"/>
     public Guid? ReservationId => request.ReservationId;
 

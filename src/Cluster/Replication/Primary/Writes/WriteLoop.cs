@@ -5,6 +5,7 @@ using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Cluster.Replication.Primary.Reads;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -148,6 +149,26 @@ internal sealed class WriteLoop(
         {
             RefuseBeforeAppend(writes, WriteOutcome.NotPrimary, "the primary's store has failed");
             throw;
+        }
+        catch (Exception e) when (!CommandRunner.IsStoreFailure(e) && !context.Stopping.IsCancellationRequested)
+        {
+            DiscardBatch(writes, context.Runner.Report(e));
+            return null;
+        }
+    }
+
+    // The read-ahead, the history and the records serve the whole batch, so the request at fault shows only if each
+    // is evaluated alone.
+    private void DiscardBatch(List<WaitingWrite> writes, string reason)
+    {
+        if (writes.Count == 1)
+        {
+            RefuseBeforeAppend(writes, WriteOutcome.EvaluationFailed, reason);
+        }
+        else if (primary.CanAcknowledgeWrites)
+        {
+            writeScheduler.RepeatEachAlone(writes);
+            writes.Clear();
         }
     }
 

@@ -33,7 +33,7 @@ internal sealed class WriteQueue
     public const int MaxBatchKeys = 1024;
 
     // Writes that were taken for a batch and did not fit into it, or that go first. The next batch consists of only
-    // these writes. They do not count against MaxWrites and MaxBytes.
+    // these writes, or of the first one if one runs alone. They do not count against MaxWrites and MaxBytes.
     private readonly List<WaitingWrite> _putBack = [];
 
     private readonly Queue<WaitingWrite> _smallWrites = new();
@@ -98,16 +98,15 @@ internal sealed class WriteQueue
     public void PutFirst(WaitingWrite write)
     {
         List<WaitingWrite> others = TakeBatch(takesSlowWrite: false);
-        _putBack.Add(write);
-        _putBack.AddRange(others);
+        _putBack.InsertRange(0, [write, .. others]);
     }
 
     public List<WaitingWrite> TakeBatch(bool takesSlowWrite = true)
     {
-        List<WaitingWrite> batch = [.. _putBack];
+        List<WaitingWrite> batch = _putBack.Exists(static write => write.RunsAlone) ? [_putBack[0]] : [.. _putBack];
         if (batch.Count > 0)
         {
-            _putBack.Clear();
+            _putBack.RemoveRange(0, batch.Count);
             return batch;
         }
 

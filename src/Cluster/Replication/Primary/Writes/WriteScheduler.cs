@@ -225,6 +225,17 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, 
         ReturnToQueue(writes);
     }
 
+    /// <summary>Takes back the writes of a batch whose evaluation has failed. Each gets a batch of its own.</summary>
+    public void RepeatEachAlone(List<WaitingWrite> writes)
+    {
+        foreach (WaitingWrite write in writes)
+        {
+            write.Evaluation = null;
+            write.RunsAlone = true;
+            _queue.PutBack(write);
+        }
+    }
+
     /// <summary>
     /// Updates the commit delay. Call it just before the writes of a committed batch get their replies.
     /// </summary>
