@@ -54,6 +54,19 @@ public sealed class CostlyCommandsTests
     }
 
     [Fact]
+    public void An_attempt_that_has_exceeded_a_limit_is_listed_and_its_large_attempt_is_the_same_run()
+    {
+        _commands.Add(Request("k"), Results(1000, isOverLimit: true));
+        Assert.Equal([(1L, 1000L)], _commands.Read().Select(static command => (command.Runs, command.Milliseconds)));
+
+        _commands.Add(Request("k") with { IsLarge = true }, Results(3000));
+        Assert.Equal([(1L, 4000L)], _commands.Read().Select(static command => (command.Runs, command.Milliseconds)));
+
+        _commands.Add(Request("k") with { IsLarge = true }, Results(3000));
+        Assert.Equal([(2L, 7000L)], _commands.Read().Select(static command => (command.Runs, command.Milliseconds)));
+    }
+
+    [Fact]
     public void The_waiting_writes_of_at_most_a_thousand_processes_count()
     {
         for (int i = 0; i < 1100; i++)
@@ -73,6 +86,9 @@ public sealed class CostlyCommandsTests
             }
         );
 
-    private static PipelineResult[] Results(int milliseconds) =>
-        [new([new CommandResult(default, Reply: null, Time: TimeSpan.FromMilliseconds(milliseconds))], [])];
+    private static PipelineResult[] Results(int milliseconds, bool isOverLimit = false)
+    {
+        TimeSpan time = TimeSpan.FromMilliseconds(milliseconds);
+        return [new([new CommandResult(default, Reply: null, Time: time, IsOverLimit: isOverLimit)], [])];
+    }
 }

@@ -30,7 +30,7 @@ internal sealed class CostlyCommands(NodeContext context)
     // Otherwise a program that repeats its command would displace all other events.
     private static readonly TimeSpan EventInterval = TimeSpan.FromMinutes(1);
 
-    private readonly Dictionary<Source, (CostlyCommand Sum, long EndedAt)> _kept = [];
+    private readonly Dictionary<Source, Kept> _kept = [];
     private readonly List<CommandClock> _evaluations = []; // on the command threads
 
     // By process, the most writes that have waited there for the running large write.
@@ -155,11 +155,9 @@ internal sealed class CostlyCommands(NodeContext context)
             {
                 TimeSpan time = results[p].Results[i].Time;
                 time += timePerByte > 0 ? TimeSpan.FromTicks((long)(timePerByte * pipeline[i].SizeBytes)) : default;
-
-                // A first attempt that has exceeded a limit is listed when it runs again as a large command.
-                if (time >= MinTime && (request.IsLarge || !results[p].Results[i].IsOverLimit))
+                if (time >= MinTime)
                 {
-                    Add(pipeline[i], time, countWaiting);
+                    Add(pipeline[i], time, countWaiting, request.IsLarge, results[p].Results[i].IsOverLimit);
                 }
             }
         }
@@ -197,18 +195,18 @@ internal sealed class CostlyCommands(NodeContext context)
 
     private static string? Cut(string? text) => text?.Length > MaxTextLength ? text[..MaxTextLength] : text;
 
-    private void Add(Command command, TimeSpan time, Func<int>? countWaiting)
+    private void Add(Command command, TimeSpan time, Func<int>? countWaiting, bool isLarge, bool isOverLimit)
     {
         CostlyCommand run = Summarize(command, context.UtcNow, time, countWaiting?.Invoke() ?? 0);
         var source = new Source(run.Name, run.Key, run.Token, run.Client?[..Math.Max(0, run.Client.LastIndexOf(':'))]);
-        if (
-            _kept.TryGetValue(source, out (CostlyCommand Sum, long EndedAt) kept)
-            && context.TimeSince(kept.EndedAt) < Retention
-        )
+        int firstAttempts = isOverLimit && !isLarge ? 1 : 0;
+        if (_kept.TryGetValue(source, out Kept kept) && context.TimeSince(kept.EndedAt) < Retention)
         {
+            bool isSecondAttempt = isLarge && kept.FirstAttempts > 0;
+            firstAttempts += kept.FirstAttempts - (isSecondAttempt ? 1 : 0);
             run = run with
             {
-                Runs = kept.Sum.Runs + 1,
+                Runs = kept.Sum.Runs + (isSecondAttempt ? 0 : 1),
                 Milliseconds = kept.Sum.Milliseconds + run.Milliseconds,
                 Waited = kept.Sum.Waited + run.Waited,
             };
@@ -221,7 +219,7 @@ internal sealed class CostlyCommands(NodeContext context)
             _kept.Remove(_kept.MinBy(static pair => pair.Value.Sum.Milliseconds).Key);
         }
 
-        _kept[source] = (run, context.Timestamp);
+        _kept[source] = new Kept(run, context.Timestamp, firstAttempts);
     }
 
     private void OnHoldUp(Command command, TimeSpan time)
@@ -240,9 +238,9 @@ internal sealed class CostlyCommands(NodeContext context)
 
     private void RemoveOld()
     {
-        foreach ((Source source, (_, long endedAt)) in _kept)
+        foreach ((Source source, Kept kept) in _kept)
         {
-            if (context.TimeSince(endedAt) >= Retention)
+            if (context.TimeSince(kept.EndedAt) >= Retention)
             {
                 _kept.Remove(source);
             }
@@ -250,6 +248,9 @@ internal sealed class CostlyCommands(NodeContext context)
     }
 
     private sealed record Source(string Name, string? Key, string? Token, string? Machine);
+
+    // FirstAttempts counts the runs that have exceeded a limit, and have not gone on as a large command yet.
+    private readonly record struct Kept(CostlyCommand Sum, long EndedAt, int FirstAttempts);
 
     private sealed record Run(RunningCommand Current, CommandClock Clock)
     {
