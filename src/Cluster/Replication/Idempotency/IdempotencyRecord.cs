@@ -17,6 +17,9 @@ internal static class IdempotencyRecord
     private const byte PipelinesFormat = 3;
     private const int FingerprintBytes = 32;
 
+    // Stands in place of the status for an error that is CommandResult.IsOverLimit.
+    private const byte OverLimitStatus = 128;
+
     // The size of the fields that an outcome always has: the status, the version, and the number of operation results.
     private const int MinOutcomeBytes = sizeof(byte) + (2 * sizeof(long)) + sizeof(short);
 
@@ -80,15 +83,10 @@ internal static class IdempotencyRecord
         {
             record.Write7BitEncodedInt64(pipeline.PublishedAt?.Epoch ?? 0);
             record.Write7BitEncodedInt64(pipeline.PublishedAt?.Sequence ?? 0);
-
-            // A command that has exceeded a limit has changed nothing. Without a result, its sender sends it again.
-            CommandResult[] results = pipeline.Results is [.. var before, { IsOverLimit: true }]
-                ? before
-                : pipeline.Results;
-            record.Write7BitEncodedInt(results.Length);
-            foreach (CommandResult result in results)
+            record.Write7BitEncodedInt(pipeline.Results.Length);
+            foreach (CommandResult result in pipeline.Results)
             {
-                record.Write((byte)result.Status);
+                record.Write(result.IsOverLimit ? OverLimitStatus : (byte)result.Status);
                 record.Write7BitEncodedInt(result.MessageIndex + 1 ?? 0);
                 record.Write7BitEncodedInt(result.Reply!.Length);
                 record.Write(result.Reply);
@@ -109,10 +107,13 @@ internal static class IdempotencyRecord
             var results = new CommandResult[reader.Read7BitEncodedInt()];
             for (int i = 0; i < results.Length; i++)
             {
-                var status = (CommandStatus)reader.ReadByte();
+                byte status = reader.ReadByte();
                 int messageIndex = reader.Read7BitEncodedInt() - 1;
                 byte[] reply = reader.ReadBytes(reader.Read7BitEncodedInt());
-                results[i] = new CommandResult(status, reply, messageIndex < 0 ? null : messageIndex);
+                results[i] =
+                    status == OverLimitStatus
+                        ? new CommandResult(CommandStatus.Error, reply, IsOverLimit: true)
+                        : new CommandResult((CommandStatus)status, reply, messageIndex < 0 ? null : messageIndex);
             }
 
             pipelines.Add(new PipelineResult(results, Versions: [], publishedAt == default ? null : publishedAt));
