@@ -131,8 +131,10 @@ internal sealed class NodeInstruments
             WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done =>
                 AcknowledgedTag,
             WriteOutcome.NotFound or WriteOutcome.ConditionFailed or WriteOutcome.Conflict => RefusedOnEvaluationTag,
-            WriteOutcome.OverQuota or WriteOutcome.TooLarge or WriteOutcome.IdempotencyKeyReused or WriteOutcome.EvaluationFailed =>
-                RefusedOnEvaluationTag,
+            WriteOutcome.OverQuota
+            or WriteOutcome.TooLarge
+            or WriteOutcome.IdempotencyKeyReused
+            or WriteOutcome.EvaluationFailed => RefusedOnEvaluationTag,
             WriteOutcome.NotPrimary
             or WriteOutcome.Busy
             or WriteOutcome.Unavailable

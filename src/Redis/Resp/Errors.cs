@@ -20,16 +20,16 @@ internal static class Errors
         "ERR a page of this key is missing or damaged; restore a backup, or remove the key with DEL";
     public const string NoScript = "NOSCRIPT No matching script. Please use EVAL.";
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
+    public const string DiskIsLow = CommandResult.OutOfMemory + RefusalText.DiskLow;
 
-    private const string OutOfMemory = "OOM command not allowed when used memory > 'maxmemory': ";
     private const int MaxQuotedBytes = 128;
     private const int MaxQuotedArguments = 4;
 
-    /// <summary>Returns the error for a write that finds no room. The first words are those of Redis.</summary>
+    /// <summary>Returns the error for a write that finds no room.</summary>
     public static string StoreIsFull(KeySpace keys) =>
         keys.GrowthRefusal == WriteRefusal.DiskLow
-            ? OutOfMemory + RefusalText.DiskLow
-            : OutOfMemory + "the data has reached Data:MaxBytes";
+            ? DiskIsLow
+            : CommandResult.OutOfMemory + "the data has reached Data:MaxBytes";
 
     public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
 

@@ -2,7 +2,9 @@ using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
 
 namespace Diststore.Redis.Scripts;
 
@@ -21,10 +23,15 @@ internal readonly struct ScriptStore(KeySpace keys)
     /// <summary>The maximum total size of the sources in one list, in bytes.</summary>
     public const int MaxBytesPerList = 16 << 20;
 
+    // Takes the place of that limit for new scripts while a disk is full. Scripts count toward no other limit.
+    private const int MaxBytesOnFullDisk = 1 << 20;
+
     private const string Recent = SystemKeys.ScriptPrefix + "recent";
     private const string Loaded = SystemKeys.ScriptPrefix + "loaded";
     private const int DigestBytes = SHA1.HashSizeInBytes;
     private const int ItemBytes = DigestBytes + sizeof(int);
+
+    private int MaxBytes => keys.Room.Space == DiskSpace.Full ? MaxBytesOnFullDisk : MaxBytesPerList;
 
     /// <summary>Returns the name of a script: its SHA-1 in hex.</summary>
     [SuppressMessage("Security", "CA5350", Justification = "The protocol prescribes it.")]
@@ -60,7 +67,7 @@ internal readonly struct ScriptStore(KeySpace keys)
     public void AddRecent(string digest, byte[] source)
     {
         byte[] recent = Append(Recent, digest, source);
-        while (!Fits(recent, MaxRecentScripts, MaxBytesPerList))
+        while (!Fits(recent, MaxRecentScripts, MaxBytes))
         {
             DeleteSource(recent);
             recent = recent[ItemBytes..];
@@ -82,6 +89,7 @@ internal readonly struct ScriptStore(KeySpace keys)
             Fits(loaded, MaxLoadedScripts, MaxBytesPerList),
             $"ERR at most {MaxLoadedScripts} scripts or {MaxBytesPerList >> 20} MiB can be loaded; use SCRIPT FLUSH"
         );
+        CommandContext.Require(Fits(loaded, MaxLoadedScripts, MaxBytes), Errors.DiskIsLow);
         keys.Put(Loaded, loaded);
 
         byte[] recent = Read(Recent);

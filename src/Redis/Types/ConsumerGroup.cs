@@ -70,6 +70,7 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRecord record)
         StreamRecord? known = Consumers.Find(consumer);
         if (known is null)
         {
+            stream.RequireRoomForReader();
             stream.Notify("xgroup-createconsumer");
         }
 

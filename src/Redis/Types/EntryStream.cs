@@ -1,3 +1,6 @@
+using Diststore.Core.Model.Stores;
+using Diststore.Redis.Resp;
+
 namespace Diststore.Redis.Types;
 
 /// <summary>The tables in the second tree of a stream. The number is the first byte of their keys.</summary>
@@ -144,6 +147,18 @@ internal sealed class EntryStream
 
     /// <inheritdoc cref="Collection.Notify"/>
     public void Notify(string eventName) => _collection.Notify(eventName);
+
+    /// <summary>
+    /// Refuses a new group or consumer on a full disk. They are allowed at the quota and below the reserve, so that
+    /// workers can start and empty the stream.
+    /// </summary>
+    public void RequireRoomForReader()
+    {
+        if (_collection.Keys.Room.Space == DiskSpace.Full)
+        {
+            throw new CommandException(Errors.DiskIsLow);
+        }
+    }
 
     private UInt128 IdAt(long rank) => Length > 0 ? StreamIds.Read(_collection.Items.KeyAt(rank)) : 0;
 }

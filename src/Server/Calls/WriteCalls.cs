@@ -198,7 +198,15 @@ public sealed class WriteCalls
         while (!_cluster.HasStopped)
         {
             WriteResult result = await WriteAsync(fence);
-            if (result.Outcome is not (WriteOutcome.Unknown or WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.EvaluationFailed))
+            if (
+                result.Outcome
+                is not (
+                    WriteOutcome.Unknown
+                    or WriteOutcome.Unavailable
+                    or WriteOutcome.Busy
+                    or WriteOutcome.EvaluationFailed
+                )
+            )
             {
                 return result;
             }

@@ -18,6 +18,7 @@ internal sealed class CompactionPolicy
     private readonly Lock _lock = new(); // guards the fields below
     private long _peakBytes; // the most live bytes since a compaction last became due
     private long _liveBytes;
+    private long _replacedBytes; // since a compaction last began; RocksDB may have dropped some by itself
     private long? _dueSince;
 
     /// <summary>
@@ -82,11 +83,12 @@ internal sealed class CompactionPolicy
         }
     }
 
-    /// <summary>Records the live bytes after the write with this sequence.</summary>
-    public void OnWritten(long liveBytes, long sequence)
+    /// <summary>Records the live bytes after the write with this sequence, and the size of that write.</summary>
+    public void OnWritten(long liveBytes, long sequence, long writtenBytes = 0)
     {
         lock (_lock)
         {
+            _replacedBytes += Math.Max(0, writtenBytes - (liveBytes - _liveBytes));
             _liveBytes = liveBytes;
             _peakBytes = Math.Max(_peakBytes, liveBytes);
             if (liveBytes <= _peakBytes / 2 && _peakBytes - liveBytes >= MinFreedBytes)
@@ -98,13 +100,15 @@ internal sealed class CompactionPolicy
     }
 
     /// <summary>
-    /// Makes a compaction due after smaller deletes too. A low disk refuses the writes that would make RocksDB compact.
+    /// Makes a compaction due after smaller deletes too, because a low disk refuses the writes that would make RocksDB
+    /// compact. On a full disk, changes of long values wait for room, so the copies that they have replaced count too.
     /// </summary>
-    public void OnDiskLow(long sequence)
+    public void OnDiskLow(long sequence, bool isFull = false)
     {
         lock (_lock)
         {
-            if (_dueSince is null && _peakBytes - _liveBytes >= MinFreedBytes)
+            bool hasReplaced = isFull && _replacedBytes >= _budget.WriteBufferBytes / 2;
+            if (_dueSince is null && (hasReplaced || _peakBytes - _liveBytes >= MinFreedBytes))
             {
                 _peakBytes = _liveBytes;
                 _dueSince = sequence;
@@ -133,6 +137,8 @@ internal sealed class CompactionPolicy
 
         lock (_lock)
         {
+            _replacedBytes = 0;
+
             // If the live bytes have halved again meanwhile, the next compaction stays due.
             if (_dueSince == dueSince)
             {

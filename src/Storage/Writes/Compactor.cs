@@ -54,9 +54,10 @@ internal sealed partial class Compactor : IDisposable
         {
             while (await _timer.WaitForNextTickAsync() && _rocksDb.Failure is null)
             {
-                if (_freeSpace.RecentSpace != DiskSpace.Enough)
+                DiskSpace space = _freeSpace.RecentSpace;
+                if (space != DiskSpace.Enough)
                 {
-                    _policy.OnDiskLow(_rocksDb.Sequence);
+                    _policy.OnDiskLow(_rocksDb.Sequence, isFull: space == DiskSpace.Full);
                 }
 
                 long startedAt = _options.TimeProvider.GetTimestamp();

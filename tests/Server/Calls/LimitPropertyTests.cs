@@ -101,7 +101,14 @@ public sealed class LimitPropertyTests
         string[] keys = KeysFor(random, count: 10);
         string list = string.Join(' ', keys);
         string value = new('v', Around(random, Pick(random, ValueLimits)) + 1);
-        string each = Pick(random, "EXPIRE % 3600", "APPEND % x", "SETRANGE % 0 x", "COPY % copy REPLACE", "BITCOUNT %");
+        string each = Pick(
+            random,
+            "EXPIRE % 3600",
+            "APPEND % x",
+            "SETRANGE % 0 x",
+            "COPY % copy REPLACE",
+            "BITCOUNT %"
+        );
         string[] ForEachKey() => [.. keys.Select(key => each.Replace("%", key, StringComparison.Ordinal))];
         string Script(string source) => $"EVAL {Wire.Quote(source)} {keys.Length} {list}";
         int entries = Around(random, CommandLimits.Normal.WrittenEntries);

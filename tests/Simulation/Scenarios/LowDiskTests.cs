@@ -179,7 +179,7 @@ public sealed class LowDiskTests(ITestOutputHelper output)
         WriteTwice();
         Assert.EndsWith("the free disk space of a master or the witness", SetLarge(), StringComparison.Ordinal);
 
-        small.Drive.RoomBytes = _dataBytes + (50 * Reserve);
+        small.Drive.RoomBytes = _dataBytes + (60 * Reserve);
         Assert.Equal("+OK", SetLarge());
 
         string SetLarge()

@@ -42,6 +42,23 @@ public sealed class CompactionPolicyTests
         Assert.Equal([512, 256, 128, 64, 0], compactedAt);
     }
 
+    [Theory]
+    [InlineData(1000, true, true)]
+    [InlineData(1000, false, false)]
+    [InlineData(1040, true, false)]
+    public void Only_on_a_full_disk_do_replaced_values_make_one_compaction_due(long live, bool isFull, bool isDue)
+    {
+        var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1, LargeDisk);
+        policy.OnWritten(1000 * MiB, sequence: 2, writtenBytes: 1000 * MiB);
+        policy.OnWritten(live * MiB, sequence: 3, writtenBytes: 40 * MiB);
+
+        policy.OnDiskLow(sequence: 3, isFull);
+        Assert.Equal(isDue, policy.TryStart(static () => null));
+
+        policy.OnDiskLow(sequence: 3, isFull);
+        Assert.False(policy.IsDue);
+    }
+
     [Fact]
     public void Only_snapshots_from_before_the_deletes_delay_a_compaction()
     {

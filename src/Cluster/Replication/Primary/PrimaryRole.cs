@@ -85,7 +85,18 @@ internal sealed class PrimaryRole
         _clockVote = new ClockVote(context, State);
         Handover = new Handover(context, State, _log, registry, Watchers);
         var historyShare = new HistoryShare(context, Replicas);
-        _evaluator = new(context, State, _log, Replicas, Broker, Handover, historyShare, timeJumps, Costs.Commands);
+        _evaluator = new(
+            context,
+            State,
+            _log,
+            Replicas,
+            Broker,
+            Handover,
+            historyShare,
+            timeJumps,
+            Costs.Commands,
+            WriteScheduler.HasDiskDebt
+        );
         var eviction = new Eviction(context);
         var spaceReclaimer = new SpaceReclaimer(
             context,

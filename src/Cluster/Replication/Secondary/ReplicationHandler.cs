@@ -236,7 +236,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     private ReplicateReply Accept(LogPosition persisted) =>
-        new(persisted, IsDiskLow: context.IsDiskLow, FreeBytes: context.Store.RecentFreeBytes);
+        new(persisted, Space: context.Store.RecentSpace, FreeBytes: context.Store.RecentFreeBytes);
 
     private ReplicateReply Refuse() => new(Persisted: null, roleManager.Views.Newest);
 }

@@ -69,17 +69,18 @@ internal sealed class WitnessHandler(NodeContext context, ViewTracker views, Rea
             // The store and the voter on the same disk need the rest of its reserve.
             if (context.Store.RecentSpace == DiskSpace.Full)
             {
-                return new ReplicateReply(Persisted: null, IsDiskLow: true);
+                return new ReplicateReply(Persisted: null, Space: DiskSpace.Full);
             }
             _writing = ReportFailureAsync(AppendAsync(logId, batch, request.Commit), logId);
             await _writing;
         }
 
         LogPosition persisted = request.Batch?.Last ?? request.Commit;
-        bool isFull = context.IsDiskLow || (Log.State.Id == logId && Log.State.Bytes >= IWitnessLog.MaxBytes);
+        bool isLow = context.IsDiskLow || (Log.State.Id == logId && Log.State.Bytes >= IWitnessLog.MaxBytes);
+        DiskSpace space = isLow ? DiskSpace.Low : DiskSpace.Enough;
         return _failedLogId == logId
             ? new ReplicateReply(Persisted: null)
-            : new ReplicateReply(persisted, IsDiskLow: isFull, FreeBytes: context.Store.RecentFreeBytes);
+            : new ReplicateReply(persisted, Space: space, FreeBytes: context.Store.RecentFreeBytes);
     }
 
     /// <summary>Confirms that this node knows no newer epoch than the primary's.</summary>

@@ -76,14 +76,18 @@ public abstract record Command
 
     /// <summary>Returns the result of this command if its evaluation was stopped, and has changed nothing.</summary>
     /// <param name="outcome">
-    /// <see cref="WriteOutcome.TooLarge"/> at a limit, or else <see cref="WriteOutcome.EvaluationFailed"/>.
+    /// <see cref="WriteOutcome.TooLarge"/> at a limit, <see cref="WriteOutcome.OverQuota"/> without room on a disk, or
+    /// else <see cref="WriteOutcome.EvaluationFailed"/>.
     /// </param>
     /// <param name="reason">The reason, for the client.</param>
     public virtual CommandResult Refuse(WriteOutcome outcome, string reason) =>
         CommandResult.OfError(
-            outcome == WriteOutcome.TooLarge
-                ? $"{ErrorSubject} was stopped and has changed nothing: {reason}"
-                : $"ERR {reason}"
+            outcome switch
+            {
+                WriteOutcome.TooLarge => $"{ErrorSubject} was stopped and has changed nothing: {reason}",
+                WriteOutcome.OverQuota => CommandResult.OutOfMemory + reason,
+                _ => $"ERR {reason}",
+            }
         );
 
     /// <summary>Returns the sum of the commands' <see cref="SizeBytes"/>.</summary>
@@ -166,6 +170,9 @@ public readonly record struct CommandResult(
     [property: Id(7)] int Misses = 0
 )
 {
+    /// <summary>The first words of the error for a write that finds no room. They are those of Redis.</summary>
+    public const string OutOfMemory = "OOM command not allowed when used memory > 'maxmemory': ";
+
     /// <summary>
     /// Returns an error, whose reply is a line of the Redis protocol. The first word of the text is the error's code.
     /// The text may quote the client, so line ends are replaced.

@@ -27,10 +27,11 @@ public sealed record CommandLimits(
 )
 {
     /// <summary>
-    /// The free disk space that a master needs for each written byte. A secondary writes a batch twice, as pending and
-    /// as applied, and each copy goes to RocksDB's log and to a file.
+    /// The free disk space that a master needs for each written byte. A batch lies in the redo log, in RocksDB's log and
+    /// in a table file, and a fold can store it as pending too. Up to four times its size was measured, and the fifth
+    /// part is a margin.
     /// </summary>
-    public const int DiskBytesPerWrittenByte = 4;
+    public const int DiskBytesPerWrittenByte = 5;
 
     /// <summary>A command is stuck if it makes no progress for this much longer than its time limit.</summary>
     public static readonly TimeSpan StuckMargin = TimeSpan.FromSeconds(10);

@@ -37,6 +37,12 @@ public sealed partial class CommandRunner(ICommandEngine? engine, ILogger log)
             CommandResult result = evaluate?.Invoke() ?? engine!.Execute(command, keys);
             if (keys.CanRollBack)
             {
+                // The work of a process itself mostly frees space, and clients must not be able to hold it up.
+                if (command is not (StoreCommand or ResumeTask))
+                {
+                    keys.RequireRoom(command, result.Reply!.Length);
+                }
+
                 keys.ReleaseSavepoint();
             }
 
@@ -86,6 +92,7 @@ public sealed partial class CommandRunner(ICommandEngine? engine, ILogger log)
         {
             TooCostlyException => new CommandResult(CommandStatus.TooCostly, Reply: null),
             MustWaitException => new CommandResult(CommandStatus.MustWait, Encoding.UTF8.GetBytes(exception.Message)),
+            WorkLimitException { Kind: LimitKind.Disk } => command.Refuse(WriteOutcome.OverQuota, exception.Message),
             WorkLimitException limit => ResultAt(limit, command, limits),
             _ => command.Refuse(WriteOutcome.EvaluationFailed, Report(exception)),
         };

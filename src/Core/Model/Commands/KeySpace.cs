@@ -101,14 +101,17 @@ public sealed class KeySpace
     /// <summary>The limit that keeps the stored data from growing: the quota, or the reserve of a disk.</summary>
     public WriteRefusal GrowthRefusal { get; internal init; }
 
-    /// <summary>
-    /// The written bytes that the disks of the masters have room for. It limits a large command, because the reserve of
-    /// a disk is only meant for normal batches.
-    /// </summary>
-    public long DiskRoomBytes { get; internal init; } = long.MaxValue;
+    /// <summary>The room on the disks of the masters.</summary>
+    public DiskRoom Room { get; internal init; } = DiskRoom.Unlimited;
 
-    /// <summary>True while the current command has written no more than <see cref="DiskRoomBytes"/>.</summary>
-    public bool FitsOnDisk => _writtenBytes <= DiskRoomBytes;
+    /// <inheritdoc cref="DiskRoom.Bytes"/>
+    public long DiskRoomBytes => Room.Bytes;
+
+    /// <summary>True while the current command has written no more than <see cref="DiskRoom.Bytes"/>.</summary>
+    public bool FitsOnDisk => _writtenBytes <= Room.Bytes;
+
+    /// <summary>The bytes of the values that the batch stores so far, with the replies in its records.</summary>
+    public long StoredBytes { get; private set; }
 
     /// <summary>True if writes that store more must be refused.</summary>
     public bool IsStoreFull => GrowthRefusal != WriteRefusal.None;
@@ -475,6 +478,7 @@ public sealed class KeySpace
         savepoint.Counters = new Counters(
             WriteCount,
             _writtenBytes,
+            StoredBytes,
             NewTrees.Count,
             Messages.Count,
             Events.Count,
@@ -522,6 +526,7 @@ public sealed class KeySpace
         _privateValues?.RollBack(counters.ChangesInPlace);
         WriteCount = counters.Writes;
         _writtenBytes = counters.WrittenBytes;
+        StoredBytes = counters.StoredBytes;
         NewTrees.RemoveRange(counters.Trees, NewTrees.Count - counters.Trees);
         Messages.RemoveRange(counters.Messages, Messages.Count - counters.Messages);
 
@@ -531,6 +536,25 @@ public sealed class KeySpace
         for (int i = counters.ExpiredKeys; i < ExpiredKeys.Count; i++)
         {
             Notify(KeyEventMask.Expired, "expired", ExpiredKeys[i]);
+        }
+    }
+
+    /// <summary>Throws unless the <see cref="Room"/> allows what a command has changed since its savepoint.</summary>
+    /// <param name="command">The command.</param>
+    /// <param name="replyBytes">The length of its reply, which the idempotency record stores.</param>
+    internal void RequireRoom(Command command, int replyBytes)
+    {
+        Savepoint savepoint = _savepoints[0];
+        if (savepoint.PreviousChanges.Count == 0)
+        {
+            return;
+        }
+
+        StoredBytes += replyBytes;
+        if (!Room.IsAmpleFor(StoredBytes))
+        {
+            long before = savepoint.Counters.StoredBytes;
+            Room.Require(command, before, StoredBytes - before, savepoint.PreviousChanges.Sum(GrowthOf));
         }
     }
 
@@ -611,6 +635,20 @@ public sealed class KeySpace
         return Flushes.Find(live) is { } flush ? Bury(key, flush.Writer) : state;
     }
 
+    // A task does not count, because an unacked pop keeps its element only for a short time.
+    private long GrowthOf(KeyValuePair<string, Change?> previous)
+    {
+        if (SystemKeys.TaskKindOf(previous.Key) != TaskKind.None)
+        {
+            return 0;
+        }
+
+        KeyState former = previous.Value?.State ?? Stored.GetValueOrDefault(previous.Key);
+        return SizeOf(_changed[previous.Key].State) - SizeOf(former);
+
+        static long SizeOf(KeyState state) => state.Live is { } live ? Entry.SizeOfKey(live.Key) + live.ValueBytes : 0;
+    }
+
     private KeyState Bury(string key, string? writer)
     {
         KeyState tombstone = TombstoneOf(key);
@@ -681,6 +719,7 @@ public sealed class KeySpace
         int bytes = keyBytes + entry.ValueBytes;
         int overwrittenBytes = wasChanged ? keyBytes + former.State.Header!.ValueBytes : 0;
         UsedBytes += bytes - overwrittenBytes + (overwrittenBytes / CopyCostDivisor);
+        StoredBytes += entry.ValueBytes - (wasChanged ? former.State.Header!.ValueBytes : 0);
         bool wasChangedByThisCommand = wasChanged && former.CommandNumber == _commandNumber;
         AddWrite(wasChangedByThisCommand ? bytes - overwrittenBytes : bytes);
         if (_changed.Count - _changedBeforeCommand > Limits.WrittenEntries)
@@ -721,7 +760,7 @@ public sealed class KeySpace
         if (Limits.IsLarge && !FitsOnDisk)
         {
             throw new WorkLimitException(
-                "it writes more than a quarter of the free disk space of a master or the witness"
+                "it writes more than a fifth of the free disk space of a master or the witness"
             );
         }
     }
@@ -731,6 +770,7 @@ public sealed class KeySpace
     private readonly record struct Counters(
         int Writes,
         long WrittenBytes,
+        long StoredBytes,
         int Trees,
         int Messages,
         int Events,

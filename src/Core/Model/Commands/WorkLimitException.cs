@@ -23,4 +23,7 @@ public enum LimitKind
 
     /// <summary>A size of the <see cref="CommandLimits"/>.</summary>
     Bytes = 2,
+
+    /// <summary>The <see cref="DiskRoom"/>. A second attempt cannot help.</summary>
+    Disk = 3,
 }

@@ -100,15 +100,15 @@ public sealed record ReplicateRequest(
 /// The other master has persisted the log through this position; <see langword="null"/> if it refuses.
 /// </param>
 /// <param name="View">The newest view that the other master knows, if that master refuses.</param>
-/// <param name="IsDiskLow">
-/// True if the free space of the node's disk is below its reserve, or if the witness's log has reached its limit.
+/// <param name="Space">
+/// The free space of the node's disk. It is also low if the witness's log has reached its limit.
 /// </param>
 /// <param name="FreeBytes">That free space; <see langword="null"/> if it is unknown.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicatereply")]
 public sealed record ReplicateReply(
     [property: Id(0)] LogPosition? Persisted,
     [property: Id(1)] MasterView? View = null,
-    [property: Id(2)] bool IsDiskLow = false,
+    [property: Id(2)] DiskSpace Space = DiskSpace.Enough,
     [property: Id(3)] long? FreeBytes = null
 );
 

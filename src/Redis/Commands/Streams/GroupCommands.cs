@@ -64,6 +64,11 @@ internal static class GroupCommands
             _ => context.IdAt(4),
         };
         CommandContext.Require(!isNew || !stream.Groups.Has(name), "BUSYGROUP Consumer Group name already exists");
+        if (isNew)
+        {
+            stream.RequireRoomForReader();
+        }
+
         stream.Create();
         stream.Groups.Set(new StreamRecord(name, [id.ToBytes()], readCount));
         stream.Save();

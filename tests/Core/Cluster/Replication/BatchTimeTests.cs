@@ -40,7 +40,7 @@ public sealed class BatchTimeTests : IAsyncLifetime, ICommandEngine, ICommandThr
     {
         if (keys.MaxWork < long.MaxValue && keys.IsForBatch)
         {
-            return new CommandResult(CommandStatus.TooCostly, Reply: null); // for the node's scheduler
+            throw new TooCostlyException(); // for the node's scheduler
         }
 
         _time.Advance(TimeSpan.FromMilliseconds(1));

@@ -50,16 +50,16 @@ public sealed class StarvationGuardTests : IAsyncLifetime
     [Fact]
     public async Task A_reservation_runs_out_and_the_next_one_begins_only_after_nine_times_its_length()
     {
-        await _time.FireAsync(StarvationGuard.MaxLength);
+        await _time.FireAsync(WritePacing.MaxReservation);
         await AbortAsync();
-        _time.Advance(8 * StarvationGuard.MaxLength);
+        _time.Advance(8 * WritePacing.MaxReservation);
         await AbortAsync();
         await _server.RunElsewhereAsync("SET k rival").WaitAsync(Eventually.Timeout);
 
-        _time.Advance(StarvationGuard.MaxLength);
+        _time.Advance(WritePacing.MaxReservation);
         await AbortAsync();
 
-        await Eventually.TrueAsync(() => _time.HasTimer(StarvationGuard.MaxLength));
+        await Eventually.TrueAsync(() => _time.HasTimer(WritePacing.MaxReservation));
     }
 
     [Fact]

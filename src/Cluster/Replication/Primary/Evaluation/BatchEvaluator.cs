@@ -24,7 +24,8 @@ internal sealed class BatchEvaluator(
     Handover handover,
     HistoryShare historyShare,
     TimeJumpDetector timeJumps,
-    CostlyCommands costly
+    CostlyCommands costly,
+    Func<bool> hasDiskDebt
 )
 {
     // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
@@ -36,6 +37,7 @@ internal sealed class BatchEvaluator(
 
     private PrefixSet _coveredKeys; // those of the applied HistoryCoverage
     private PendingFlushes _flushes = PendingFlushes.None; // as of the last applied batch
+    private long _leastBytesWhileFull = long.MaxValue; // of the live data, since a disk became full
 
     /// <summary>The cluster's flags for keyspace events, as of the last applied batch.</summary>
     public KeyEventMask EventFlags { get; private set; }
@@ -93,13 +95,11 @@ internal sealed class BatchEvaluator(
                 return WriteRefusal.QuotaReached;
             }
 
-            return context.IsDiskLow || replicas.IsDiskLow ? WriteRefusal.DiskLow : WriteRefusal.None;
+            return Space == DiskSpace.Enough ? WriteRefusal.None : WriteRefusal.DiskLow;
         }
     }
 
-    private long DiskRoomBytes =>
-        Math.Min(context.Store.RecentFreeBytes ?? long.MaxValue, replicas.FreeBytes ?? long.MaxValue)
-        / CommandLimits.DiskBytesPerWrittenByte;
+    private DiskSpace Space => (DiskSpace)Math.Max((int)context.Store.RecentSpace, (int)replicas.Space);
 
     /// <summary>Loads the system keys that each batch needs. Call it when earlier primaries' batches are applied.</summary>
     public async ValueTask StartAsync()
@@ -235,7 +235,7 @@ internal sealed class BatchEvaluator(
             FirstPosition = new LogPosition(primary.View.Epoch, log.Last.Sequence + 1),
             Timeline = primary.View.Timeline,
             GrowthRefusal = usage.GrowthRefusal,
-            DiskRoomBytes = DiskRoomBytes,
+            Room = MeasureRoom(),
             IsBacklogFull = broker.IsFull(),
             Subscriptions = subscriptions,
             EventFlags = EventFlags,
@@ -243,6 +243,20 @@ internal sealed class BatchEvaluator(
             MayRunAsLarge = !isLarge && context.Settings.LargeLimits is not null,
         };
         return new BatchBuilder(keys, log.Last, usage);
+    }
+
+    private DiskRoom MeasureRoom()
+    {
+        DiskSpace space = Space;
+        long liveBytes = context.State.LiveBytes;
+        _leastBytesWhileFull = space == DiskSpace.Full ? Math.Min(_leastBytesWhileFull, liveBytes) : long.MaxValue;
+        long free = Math.Min(context.Store.RecentFreeBytes ?? long.MaxValue, replicas.FreeBytes ?? long.MaxValue);
+        return new DiskRoom(
+            space,
+            free / CommandLimits.DiskBytesPerWrittenByte,
+            hasDiskDebt(),
+            GrowthWhileFull: Math.Max(0, liveBytes - _leastBytesWhileFull)
+        );
     }
 
     private Task RecordHistoryAsync(BatchBuilder builder, bool hasTimeJumped)

@@ -49,7 +49,11 @@ internal sealed class PipelineEvaluator(
     public bool HasFailedTrial { get; private set; }
 
     /// <summary>True if no further command may begin.</summary>
-    public bool IsFull => HasFailedTrial || keys.UsedBytes + _replyBytes >= Command.MaxBytes || IsTimeUp;
+    public bool IsFull =>
+        HasFailedTrial
+        || keys.UsedBytes + _replyBytes >= Command.MaxBytes
+        || keys.StoredBytes >= keys.Room.BatchBytes
+        || IsTimeUp;
 
     /// <summary>True if the commands so far have taken so long that none of them should be evaluated twice.</summary>
     public bool HasTakenLong => hasTimeLimit && context.TimeSince(_beganAt) >= LongTime;
@@ -176,7 +180,10 @@ internal sealed class PipelineEvaluator(
             CommandResult result = Execute(command, request.MaxBytes, batch);
             _reporter?.OnExecuted(pipeline, results.Count, request.NeedsKeyReports);
             queryReplyBytes += isQueryInBatch ? result.Reply?.Length ?? 0 : 0;
-            if (result.Status is CommandStatus.TooCostly or CommandStatus.MustWait || queryReplyBytes > MaxQueryReplyBytes)
+            if (
+                result.Status is CommandStatus.TooCostly or CommandStatus.MustWait
+                || queryReplyBytes > MaxQueryReplyBytes
+            )
             {
                 HasFailedTrial |= IsTrial && result.Status == CommandStatus.TooCostly;
                 waitReason = result.Status == CommandStatus.MustWait ? Encoding.UTF8.GetString(result.Reply!) : null;

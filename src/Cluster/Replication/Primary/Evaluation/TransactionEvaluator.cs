@@ -20,7 +20,7 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
     /// Returns the result of the command. All that can exceed a limit precedes the first write, because a write that
     /// has its version cannot be rolled back.
     /// </summary>
-    /// <exception cref="MustWaitException">It sets an expiry, and the time is not known.</exception>
+    /// <exception cref="MustWaitException">It needs the cluster's time, which is not known, or room on a disk.</exception>
     public CommandResult Evaluate()
     {
         // Expired keys get their tombstones even if the transaction is refused.
@@ -38,6 +38,12 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
         if (keys.TimeDoubt is { } doubt && request.Operations.Any(SetsExpiry))
         {
             throw new MustWaitException(doubt);
+        }
+
+        long bytes = CountStoredBytes();
+        if (bytes > 0 && !keys.Room.IsAmpleFor(keys.StoredBytes + bytes))
+        {
+            keys.Room.Require(request, keys.StoredBytes, bytes, request.Operations.Sum(GrowthOf));
         }
 
         foreach (Write operation in request.Operations)
@@ -65,7 +71,6 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
             return Refusal(WriteOutcome.ConditionFailed, detail: null) with { Failed = failed };
         }
 
-        long bytes = request.Conditions.Sum(static condition => (long)(condition.Value?.Length ?? 0));
         for (int i = 0; i < request.Operations.Length; i++)
         {
             Write operation = request.Operations[i];
@@ -78,15 +83,9 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
                     )
                     : Refusal(WriteOutcome.Conflict, $"operation {i} ('{operation.Key}'): {problem}");
             }
-
-            bytes += operation.Kind switch
-            {
-                WriteKind.PutOrDelete => operation.Value?.Length ?? 0,
-                WriteKind.Touch => keys.StateOf(operation.Key).Live!.ValueBytes,
-                _ => IntegerValue.MaxBytes,
-            };
         }
 
+        long bytes = CountStoredBytes() + request.Conditions.Sum(static one => (long)(one.Value?.Length ?? 0));
         if (bytes > keys.MaxValueBytes)
         {
             return Refusal(
@@ -102,6 +101,22 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
         }
 
         return null;
+    }
+
+    private long CountStoredBytes()
+    {
+        long bytes = 0;
+        foreach (Write operation in request.Operations)
+        {
+            bytes += operation.Kind switch
+            {
+                WriteKind.PutOrDelete => operation.Value?.Length ?? 0,
+                WriteKind.Touch => keys.StateOf(operation.Key).Live!.ValueBytes,
+                _ => IntegerValue.MaxBytes,
+            };
+        }
+
+        return bytes;
     }
 
     private WriteResult Perform()
@@ -212,7 +227,7 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
     // Returns the bytes that an operation adds to the data that the quota counts.
     private long GrowthOf(Write operation)
     {
-        if (SystemKeys.IsSystem(operation.Key))
+        if (SystemKeys.IsSystem(operation.Key) || operation.Kind == WriteKind.Touch)
         {
             return 0;
         }

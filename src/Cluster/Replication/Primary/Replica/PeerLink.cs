@@ -48,8 +48,11 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     /// </summary>
     public long CommitKnownToPeer { get; private set; }
 
-    /// <summary>True if the other master has last reported that its disk is below its reserve.</summary>
-    public bool IsDiskLow { get; private set; }
+    /// <summary>The <see cref="ReplicateReply.Space"/> that the other master has last reported.</summary>
+    public DiskSpace Space { get; private set; }
+
+    /// <summary>True if that is below its reserve.</summary>
+    public bool IsDiskLow => Space != DiskSpace.Enough;
 
     /// <summary>The free disk space that the other master has last reported; null if it is unknown.</summary>
     public long? FreeBytes { get; private set; }
@@ -126,7 +129,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             return;
         }
 
-        IsDiskLow = reply?.IsDiskLow == true;
+        Space = reply?.Space ?? DiskSpace.Enough;
         if (reply?.Persisted is { } persisted)
         {
             HasFailed = false;

@@ -77,13 +77,13 @@ internal sealed class ReplicaProgress(
         State == ReplicaState.Dropping
         || Array.Exists(_required, static link => link.HasFailed || link.Confirmations.IsSilent);
 
-    /// <inheritdoc cref="PeerLink.IsDiskLow"/>
-    public bool IsDiskLow => Array.Exists(_required, static link => link.IsDiskLow);
+    /// <summary>The fullest disk that the synchronous replica and the witness have reported.</summary>
+    public DiskSpace Space => _required is [] ? DiskSpace.Enough : _required.Max(static link => link.Space);
 
     /// <summary>The least free space that the synchronous replica and the witness have reported, if any.</summary>
     public long? FreeBytes => _required.Min(static link => link.FreeBytes);
 
-    /// <summary>Like <see cref="IsDiskLow"/>, without the witness.</summary>
+    /// <summary>True if the synchronous replica's disk is below its reserve.</summary>
     public bool IsReplicaDiskLow => ReplicaLink?.IsDiskLow == true;
 
     /// <summary>Like <see cref="FreeBytes"/>, without the witness.</summary>

@@ -44,7 +44,9 @@ internal sealed class WriteQueue
     private long _largeBytes;
     private bool _nextBatchBeginsWithLarge;
 
-    public bool IsEmpty => !HasQuickWrites && _slowWrites.Count == 0;
+    public bool IsEmpty => !HasQuickWrites && !HasSlowWrites;
+
+    public bool HasSlowWrites => _slowWrites.Count > 0;
 
     /// <summary>True if a write is waiting outside of the queue of slow writes.</summary>
     public bool HasQuickWrites => _putBack.Count + _smallWrites.Count + _largeWrites.Count > 0;

@@ -13,42 +13,42 @@ namespace Diststore.Cluster.Replication.Primary.Writes;
 
 /// <summary>
 /// Admits writes, and says which ones the <see cref="WriteLoop"/> takes next: a step that makes room, a large command,
-/// or a batch from the queue. Node scheduler only.
+/// or a batch from the queue. <see cref="WritePacing"/> decides when. Node scheduler only.
 /// </summary>
 internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, CostlyCommands costly)
 {
-    // If the loop has spent this much time on evaluating writes without waiting for the disk, it pauses, so that the
-    // node can answer pings.
-    private static readonly TimeSpan MaxEvaluationTime = TimeSpan.FromMilliseconds(10);
-    private static readonly TimeSpan EvaluationPause = TimeSpan.FromMilliseconds(1);
-
     private static readonly TimeSpan SlowScriptTime = TimeSpan.FromMilliseconds(50);
-
-    // After a command has exceeded a limit, the loop waits this long for it to return as a large command. Workers often
-    // send the same script, and without the wait each of them would first run into the limit too.
-    private static readonly TimeSpan SecondAttemptDelay = TimeSpan.FromMilliseconds(50);
 
     private readonly WriteQueue _queue = new();
     private readonly AsyncCondition _changed = new();
     private readonly CommitDelay _delay = new(context.Time);
-    private readonly StarvationGuard _starvationGuard = new(context.Time);
+    private readonly WritePacing _pacing = new();
+    private readonly long _createdAt = context.Timestamp;
     private List<WaitingWrite> _taken = []; // the last batch from the queue
+    private double _diskShare; // of the last batch
     private volatile bool _mayEvaluateLonger;
     private Task _readingAhead = Task.CompletedTask;
-    private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
-    private TimeSpan _deletePause; // after the last batch
-
-    // After an evaluation has delayed other writes, slow writes pause for as long. So they get at most half of the
-    // time. A write counts as slow if its client's previous one took long.
-    private bool _areSlowWritesPaused; // at the time when the current batch was taken
-    private long _slowPauseBeganAt;
-    private TimeSpan _slowPause;
 
     public LargeCommandSlot Large { get; } = new(context);
 
     public bool HasWaitingWrite => !_queue.IsEmpty || Large.Write is not null;
 
+    private TimeSpan Now => context.TimeSince(_createdAt);
+
+    private QueueFacts Waiting =>
+        primary.MayOrderWrites
+            ? new QueueFacts(
+                HasLargeCommand: Large.Write is not null,
+                _queue.HasQuickWrites,
+                _queue.HasSlowWrites,
+                CommitDelay: _queue.MayGrow ? _delay.Remaining : TimeSpan.Zero
+            )
+            : default;
+
     public int CountQueued() => _queue.CountPipelines();
+
+    /// <inheritdoc cref="DiskRoom.HasDebt"/>
+    public bool HasDiskDebt() => _pacing.HasDebt(Now);
 
     /// <summary>Returns whether the current batch may take more time. A queued write ends that. Thread-safe.</summary>
     public bool MayEvaluateLonger() => _mayEvaluateLonger;
@@ -95,7 +95,8 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, 
             return RefuseForLargeCommand(write);
         }
 
-        if (Large.MustWait(write))
+        // A repeated request may only ask for the outcome of the write that has caused the pause.
+        if (write.IsLarge && !write.Request.IsRepeat && !_pacing.MayAdmitLarge(Now))
         {
             return write.Refuse(WriteOutcome.Busy, primary.View, RefusalText.LargeMustWait);
         }
@@ -105,9 +106,8 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, 
             costly.TakeWaiting(); // those of an earlier one
             Large.Write = write;
         }
-        else if (_starvationGuard.IsFor(write) && !write.IsSlow)
+        else if (write.ReservationId is not null && _pacing.OnArrived(write, Now))
         {
-            _starvationGuard.End();
             _queue.PutFirst(write);
         }
         else if (!_queue.TryAdd(write))
@@ -130,98 +130,49 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, 
     /// </summary>
     public async ValueTask<List<WaitingWrite>?> NextAsync(SpaceReclaimer spaceReclaimer)
     {
-        Large.ReleaseIfBegun();
-        _mayEvaluateLonger = false;
-
-        // A reservation puts its transaction first in the next batch. So none begins while writes wait that did not fit
-        // into the last batch. Otherwise a transaction that fills a whole batch could displace them each time.
-        if (!_queue.HasPutBack && _starvationGuard.TryBegin(_taken))
+        EndBatch();
+        while (!primary.HasEnded)
         {
-            await WaitForEndOfReservationAsync();
-        }
-
-        if (_taken.Exists(static write => write.Evaluation is { IsOverLimit: true }))
-        {
-            await context.Delay(SecondAttemptDelay);
-        }
-
-        if (_deletePause >= EvaluationPause)
-        {
-            await context.Delay(_deletePause);
-        }
-
-        _deletePause = TimeSpan.Zero;
-        _taken = [];
-        while (_taken.Count == 0)
-        {
-            if (await spaceReclaimer.NextAsync() is { } step)
+            PacingStep? next = _pacing.NextHold(Now);
+            if (next is null && await spaceReclaimer.NextAsync() is { } step)
             {
                 return [step];
             }
 
-            TimeSpan slowPauseLeft = _slowPause - context.TimeSince(_slowPauseBeganAt);
-            _areSlowWritesPaused = _slowPause > TimeSpan.Zero && slowPauseLeft >= EvaluationPause;
-            if (primary.HasEnded)
+            switch (next ?? _pacing.Next(Waiting, Now))
             {
-                return null;
-            }
+                case PacingStep.TakeLarge:
+                    return [BeginLargeCommand()];
+                case PacingStep.Take take when TakeBatch(take.WithSlow):
+                    return _taken;
+                case PacingStep.Wait { EndsOnArrival: false, Time: { } time }:
+                    await context.Delay(time);
+                    break;
+                case PacingStep.Wait wait when !primary.HasEnded:
+                    if (!await _changed.WaitAsync(wait.Time, context.Time, context.Stopping))
+                    {
+                        _pacing.OnWaitedInFull(Now);
+                    }
 
-            if (primary.MayOrderWrites && Large.Write is { } large)
-            {
-                BeginLargeCommand();
-                return [large];
-            }
-
-            if (!primary.MayOrderWrites || _queue.IsEmpty)
-            {
-                _evaluationTime = TimeSpan.Zero;
-                await _changed.WaitAsync();
-            }
-            else if (_areSlowWritesPaused && !_queue.HasQuickWrites)
-            {
-                await _changed.WaitAsync(slowPauseLeft, context.Time, context.Stopping);
-            }
-            else if (_delay.Remaining is { Ticks: > 0 } delay && _queue.MayGrow)
-            {
-                await _changed.WaitAsync(delay, context.Time, context.Stopping);
-            }
-            else if (_evaluationTime > MaxEvaluationTime)
-            {
-                _evaluationTime = TimeSpan.Zero;
-                await context.Delay(EvaluationPause);
-            }
-            else
-            {
-                _taken = TakeBatchAndRefuseAbandoned();
+                    break;
             }
         }
 
-        // A longer evaluation delays all writes of the batch. So only a single pipeline gets more time, or a batch that
-        // has only scripts, because a job queue sends those on several connections.
-        bool isOnePipeline = _taken is [{ Request.Pipelines: [_] }];
-        _mayEvaluateLonger = _queue.IsEmpty && (isOnePipeline || _taken.TrueForAll(HasOnlyScripts));
-        return _taken;
+        return null;
     }
 
     /// <summary>Counts the time of an evaluation, and takes back the writes that did not fit into its batch.</summary>
     public void OnEvaluated(List<WaitingWrite> writes, EvaluatedBatch evaluated)
     {
-        if (evaluated.UsedCommandThread)
-        {
-            PauseSlowWritesIfOthersWaited(writes, evaluated.Time);
-        }
-        else
-        {
-            _evaluationTime += evaluated.Time;
-        }
-
-        if (evaluated.Batch is not null)
-        {
-            _evaluationTime = TimeSpan.Zero; // the loop now waits for the disk
-        }
-
+        var facts = new EvaluationFacts(
+            evaluated.Time,
+            evaluated.UsedCommandThread,
+            HasBatch: evaluated.Batch is not null,
+            HasDelayedOthers: writes.Count > 1 || _queue.HasQuickWrites
+        );
+        _pacing.OnEvaluated(facts, Now);
         Large.IsKilled = evaluated.Keys.Clock.IsKilled;
-        _deletePause = DeletePace.PauseAfter(evaluated);
+        _diskShare = DiskUse.ShareOf(evaluated.Batch, evaluated.Keys.Room);
         ReturnToQueue(writes);
     }
 
@@ -273,15 +224,21 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, 
     private static bool HasOnlyScripts(WaitingWrite write) =>
         write.Request.Commands.All(static command => command.Cost == CostClass.Script);
 
-    private async Task WaitForEndOfReservationAsync()
+    private void EndBatch()
     {
-        bool isWoken = true;
-        while (isWoken && !primary.HasEnded)
-        {
-            isWoken = await _changed.WaitAsync(_starvationGuard.Remaining, context.Time, context.Stopping);
-        }
-
-        _starvationGuard.End();
+        // A reservation puts its transaction first in the next batch. So none begins while writes wait that did not fit
+        // into the last batch. Otherwise a transaction that fills a whole batch could displace them each time.
+        WaitingWrite? starved = _queue.HasPutBack
+            ? null
+            : _taken.Find(static write => write is { ReservationId: not null, Evaluation.IsAborted: true });
+        bool needsSecondAttempt = _taken.Exists(static write => write.Evaluation is { IsOverLimit: true });
+        _pacing.OnBatch(
+            new BatchFacts(_diskShare, starved?.ReservationId, needsSecondAttempt, Large.ReleaseIfBegun()),
+            Now
+        );
+        _diskShare = 0;
+        _taken = [];
+        _mayEvaluateLonger = false;
     }
 
     private Task<WriteReply> RefuseForLargeCommand(WaitingWrite write)
@@ -292,7 +249,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, 
 
     // Refuses all queued writes. The large command runs even if its sender no longer waits. Otherwise a client whose
     // timeout is shorter than the command could never complete it.
-    private void BeginLargeCommand()
+    private WaitingWrite BeginLargeCommand()
     {
         foreach (WaitingWrite write in _queue.TakeAll())
         {
@@ -300,13 +257,26 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, 
         }
 
         Large.Begin();
+        return Large.Write!;
     }
 
-    // Takes the writes of the next batch from the queue. Refuses and omits those whose sender no longer waits for the
-    // reply. Otherwise the writes of clients that have left could occupy the primary for minutes.
-    private List<WaitingWrite> TakeBatchAndRefuseAbandoned()
+    // Returns false if all writes of the batch were abandoned.
+    private bool TakeBatch(bool withSlow)
     {
-        List<WaitingWrite> writes = _queue.TakeBatch(takesSlowWrite: !_areSlowWritesPaused);
+        _taken = _queue.TakeBatch(withSlow);
+        RefuseAbandoned(_taken);
+
+        // A longer evaluation delays all writes of the batch. So only a single pipeline gets more time, or a batch that
+        // has only scripts, because a job queue sends those on several connections.
+        bool isOnePipeline = _taken is [{ Request.Pipelines: [_] }];
+        _mayEvaluateLonger = _queue.IsEmpty && (isOnePipeline || _taken.TrueForAll(HasOnlyScripts));
+        return _taken.Count > 0;
+    }
+
+    // Refuses and removes the writes whose sender no longer waits for the reply. Otherwise the writes of clients that
+    // have left could occupy the primary for minutes.
+    private void RefuseAbandoned(List<WaitingWrite> writes)
+    {
         long now = context.Timestamp;
         foreach (WaitingWrite write in writes)
         {
@@ -320,7 +290,6 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, 
         }
 
         writes.RemoveAll(static write => write.Reply.IsCompleted);
-        return writes;
     }
 
     // Returns the writes that were not evaluated to the queue. If a slow script has ended the batch, the scripts after
@@ -341,19 +310,6 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, 
             {
                 _queue.PutBack(write);
             }
-        }
-    }
-
-    // A batch that began during a pause causes no further one. Otherwise steady load would starve the slow writes.
-    private void PauseSlowWritesIfOthersWaited(List<WaitingWrite> writes, TimeSpan elapsed)
-    {
-        // A quick batch, such as a step of a deferred task, must not end a longer pause.
-        bool isLonger = elapsed > _slowPause - context.TimeSince(_slowPauseBeganAt);
-        if (!_areSlowWritesPaused && isLonger && (writes.Count > 1 || _queue.HasQuickWrites))
-        {
-            _slowPauseBeganAt = context.Timestamp;
-            TimeSpan maxPause = CommandLimits.Normal.Time;
-            _slowPause = elapsed.AtMost(maxPause); // the process may have been paused
         }
     }
 }
