@@ -119,7 +119,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         await using ProcessCluster cluster = await StartAsync(2, [first, second], $"Redis:Port={port}");
         using Wire client = await ConnectToCacheAsync(cluster, port);
 
-        int stored = await FillCacheAsync(client, valueBytes);
+        int stored = (await FillCacheAsync(client, valueBytes)).Count;
         Assert.Equal("+OK", await client.AskAsync("FLUSHDB"));
 
         // The space returns in the background.
@@ -149,6 +149,42 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         client.Timeout = TimeSpan.FromMinutes(4); // at the reserve, the pauses between the pages add up to a minute
         Assert.Equal(["+OK", ":0"], await client.SendAsync("FLUSHDB", "DBSIZE"));
 
+        Assert.DoesNotContain(cluster.Nodes, static node => node.HasLogged("No space left"));
+    }
+
+    [Theory, Trait("Category", "nightly")]
+    [InlineData(1, 1 << 20)]
+    [InlineData(1, 20_000)]
+    [InlineData(3, 1 << 20)]
+    public async Task Rewritten_values_and_new_consumers_do_not_use_up_the_reserve(int nodes, int valueBytes)
+    {
+        using SmallDisk first = SmallDisk.Mount("256m");
+        using SmallDisk second = SmallDisk.Mount("256m");
+        using SmallDisk third = SmallDisk.Mount("256m");
+        SmallDisk[] disks = [first, second, third];
+        int port = Ports.Free(1, [IPAddress.Any])[0];
+        await using ProcessCluster cluster = await StartAsync(nodes, disks[..nodes], $"Redis:Port={port}");
+        using Wire client = await ConnectToCacheAsync(cluster, port);
+        await client.SendAsync("RPUSH jobs 1 2 3", "XGROUP CREATE stream group 0 MKSTREAM");
+        List<string> keys = await FillCacheAsync(client, valueBytes);
+
+        foreach (string[] chunk in keys.Take((40 << 20) / valueBytes).Chunk(8))
+        {
+            Assert.All(await client.SendAsync(chunk.Select(static key => $"EXPIRE {key} 9000")), static reply =>
+                Assert.Equal(":1", reply)
+            );
+        }
+
+        for (int consumer = 0; consumer < 1000; consumer++)
+        {
+            string name = RandomNumberGenerator.GetHexString(20_000);
+            Assert.Matches("^(:1|-OOM .*)$", await client.AskAsync($"XGROUP CREATECONSUMER stream group {name}"));
+        }
+
+        Assert.Equal(
+            [":1", "1", "2"],
+            await client.SendAsync($"DEL {keys[0]}", "LPOP jobs", "LMOVE jobs done LEFT LEFT")
+        );
         Assert.DoesNotContain(cluster.Nodes, static node => node.HasLogged("No space left"));
     }
 
@@ -234,29 +270,38 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
             }
         );
 
-    // Stores new keys until the first error, which must be the refusal at the reserve. Returns their number.
-    private static async Task<int> FillCacheAsync(Wire client, int valueBytes, int keyBytes = 32)
+    // Stores new keys until the first error, which must be the refusal at the reserve. Returns them.
+    private static async Task<List<string>> FillCacheAsync(Wire client, int valueBytes, int keyBytes = 32)
     {
         int keysPerPipeline = Math.Max(1, 100_000 / (keyBytes + valueBytes));
-        for (int stored = 0; ; stored += keysPerPipeline)
+        List<string> stored = [];
+        while (true)
         {
-            IEnumerable<string> commands = Enumerable
-                .Range(0, keysPerPipeline)
-                .Select(_ => RandomNumberGenerator.GetHexString(keyBytes))
-                .Select(key => $"SET {key} {RandomNumberGenerator.GetHexString(valueBytes)}");
-            string[] replies = await client.SendAsync(commands);
+            string[] keys =
+            [
+                .. Enumerable.Range(0, keysPerPipeline).Select(_ => RandomNumberGenerator.GetHexString(keyBytes)),
+            ];
+            string[] replies = await client.SendAsync([
+                .. keys.Select(key => $"SET {key} {RandomNumberGenerator.GetHexString(valueBytes)}"),
+            ]);
             if (Array.Find(replies, static reply => reply != "+OK") is { } error)
             {
                 Assert.Matches("^-OOM .*the disk of a master is nearly full", error);
                 return stored;
             }
+
+            stored.AddRange(keys);
         }
     }
 
     private static async Task<Wire> ConnectToCacheAsync(ProcessCluster cluster, int port)
     {
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
-        await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
+        if (cluster.Nodes.Count > 1)
+        {
+            await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
+        }
+
         Wire client = await Wire.ConnectAsync(port, cluster[1].Address);
         await client.AskAsync("SELECT 1");
         return client;

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Diststore.Core.Model.Commands;
 
 namespace Diststore.EndToEnd.Tests.Harness;
 
@@ -39,7 +40,7 @@ internal sealed class SmallDisk : IDisposable
     {
         foreach (string key in Keys)
         {
-            await http.PutUntilDoneAsync(key, Damage.ValueOf(key));
+            await http.PutUntilDoneAsync(key, ValueOf(key));
         }
 
         for (int i = 0; !await isDone(); i++)
@@ -47,7 +48,7 @@ internal sealed class SmallDisk : IDisposable
             Assert.True(i < MaxOverwrites, "the disk does not fill up");
             Array.ForEach(disks, static disk => disk.Fill()); // again, because a flush can free space
             string key = Keys[i % Keys.Length];
-            Answer answer = await http.PutAsync(key, Damage.ValueOf(key));
+            Answer answer = await http.PutAsync(key, ValueOf(key));
             Assert.True(answer.Status is 204 or 503, $"{answer}");
         }
     }
@@ -58,7 +59,7 @@ internal sealed class SmallDisk : IDisposable
         foreach (string key in Keys)
         {
             Answer answer = await http.ReadStrongAsync(key);
-            Assert.True(answer.Status == 200 && answer.Text == Damage.ValueOf(key), $"{key} at {http.Url}: {answer}");
+            Assert.True(answer.Status == 200 && answer.Text == ValueOf(key), $"{key} at {http.Url}: {answer}");
         }
     }
 
@@ -94,6 +95,9 @@ internal sealed class SmallDisk : IDisposable
         Run("umount", Path);
         Directory.Delete(Path);
     }
+
+    // On a full disk, a longer value would wait for room.
+    private static string ValueOf(string key) => Damage.ValueOf(key)[..(DiskRoom.MinBatchBytes / 2)];
 
     private static bool Run(string program, params string[] arguments)
     {
