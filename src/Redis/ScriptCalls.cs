@@ -24,8 +24,8 @@ internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, S
     // The other commands of sessions. Redis has another error for them than for an unknown name.
     private static readonly string[] RefusedCommands = (
         "ACL AUTH CLIENT COMMAND CONFIG DISCARD DUMP EXEC FLUSHALL FLUSHDB FUNCTION HELLO MONITOR MULTI PSUBSCRIBE "
-        + "PUNSUBSCRIBE QUIT RESET RESTORE ROLE SAVE SENTINEL SHUTDOWN SLOWLOG SSUBSCRIBE SUBSCRIBE "
-        + "SUNSUBSCRIBE SWAPDB UNSUBSCRIBE UNWATCH WAITAOF"
+        + "PUNSUBSCRIBE QUIT READONLY READWRITE RESET RESTORE ROLE SAVE SENTINEL SHUTDOWN SLOWLOG SSUBSCRIBE "
+        + "SUBSCRIBE SUNSUBSCRIBE SWAPDB UNSUBSCRIBE UNWATCH WAITAOF"
     ).Split(' ');
 
     private readonly int _writesBefore = CountWrites(script.Keys);

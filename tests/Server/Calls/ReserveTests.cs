@@ -166,10 +166,12 @@ public sealed class ReserveTests : IAsyncLifetime
         SetDisk(DiskSpace.Full, freeBytes: null);
         string[] scripts = [.. Enumerable.Range(0, 60).Select(static i => $"return({i})--{new string('x', 50_000)}")];
 
-        string[] loaded = await _client.SendAsync(scripts[..30].Select(static script => $"SCRIPT LOAD {script}"));
         string[] run = await _client.SendAsync(scripts[30..].Select(static script => $"EVAL {script} 0"));
+        using Wire loader = await _server.ConnectAsync();
+        await loader.SendAsync(scripts[..20].Select(static script => $"SCRIPT LOAD {script}"));
 
-        Assert.Equal(10, loaded.Count(static reply => reply == OutOfMemory));
+        // Clients ignore the errors of SCRIPT LOAD, so OOM closes the connection.
+        await Assert.ThrowsAsync<IOException>(() => loader.AskAsync($"SCRIPT LOAD {scripts[20]}"));
         Assert.Equal(":59", run[^1]);
         string digests = string.Join(
             ' ',

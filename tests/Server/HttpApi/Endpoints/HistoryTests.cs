@@ -335,6 +335,7 @@ public sealed class HistoryTests : IAsyncLifetime
         using HttpResponseMessage response = await _http.DeleteAsync("/v1/history/config/a");
 
         Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);
+        Assert.Contains("internal error", _server.Log.TakeErrors(), StringComparison.Ordinal);
     }
 
     [Fact]
