@@ -84,4 +84,7 @@ internal abstract class PeerCallsGrain : Grain, IPeerCallsGrain
     }
 
     public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => Target.Peer.ReadQuarantinedIndexAsync(after);
+
+    public Task<Reply<Batch>> ReadQuarantinedBatchAsync(QuarantinedBatchRead request) =>
+        Target.Peer.ReadQuarantinedBatchAsync(request);
 }

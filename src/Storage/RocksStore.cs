@@ -132,7 +132,9 @@ public sealed partial class RocksStore : IStore
 
     /// <summary>Opens the store in a folder, or creates one.</summary>
     /// <exception cref="StoreOpenException">The folder was not opened, and nothing in it was changed.</exception>
-    public static RocksStore Open(RocksStoreOptions options)
+    public static RocksStore Open(RocksStoreOptions options) => CheckAndOpen(options, isSalvage: false);
+
+    private static RocksStore CheckAndOpen(RocksStoreOptions options, bool isSalvage)
     {
         options.Check();
         DataDirectory directory = DataDirectory.Acquire(options.Path);
@@ -144,7 +146,7 @@ public sealed partial class RocksStore : IStore
                 LogExposed(options.Logger, options.Path);
             }
 
-            bool isNew = StoreOpening.CheckFolder(options, directory);
+            bool isNew = StoreOpening.CheckFolder(options, directory, isSalvage);
             if (isNew)
             {
                 directory.Clear(); // the remains of an interrupted creation
@@ -223,7 +225,8 @@ public sealed partial class RocksStore : IStore
 
     /// <summary>
     /// Turns the store in a folder into the first store of a new cluster. All entries stay, also the local-only ones.
-    /// Root works with the permissions of the folder's owner.
+    /// Root works with the permissions of the folder's owner. If the watermark is deleted, the store opens with the
+    /// writes that can be read, so that an operator can salvage a damaged one.
     /// </summary>
     /// <returns>The store that the cluster begins with.</returns>
     /// <exception cref="StoreOpenException">There is no store, or it cannot be opened.</exception>
@@ -237,13 +240,14 @@ public sealed partial class RocksStore : IStore
                 throw new StoreOpenException(StoreOpenProblem.Unusable, $"there is no store in {options.Path}");
             }
 
-            RocksStore store = Open(options);
+            bool isSalvaged = !File.Exists(Path.Combine(options.Path, WatermarkFile.Name));
+            RocksStore store = CheckAndOpen(options, isSalvaged);
             try
             {
                 // The random id is the new cluster's identity. The call blocks instead of awaiting, because
                 // OwnerImpersonation gives the owner's permissions only to this thread.
                 store.ForgetViewAsync(store.State.HighestEpoch, Guid.NewGuid()).AsTask().GetAwaiter().GetResult();
-                return new NewClusterStore(store.Id, store.State);
+                return new NewClusterStore(store.Id, store.State, isSalvaged);
             }
             finally
             {
@@ -600,7 +604,7 @@ public sealed partial class RocksStore : IStore
     {
         (WatermarkFile watermark, TimeProvider time) = (_directory.Watermark, _options.TimeProvider);
         var folding = new TableFolding(_rocksDb, cache, _compactionPolicy, watermark, _instruments, _options, opened);
-        var log = new RedoLog(_options.Path, opened.Redone.Records);
+        var log = new RedoLog(_options.Path, opened.Redone.Records, opened.Opening);
         var disk = new WriteBehind(
             _recent,
             log,
@@ -754,4 +758,7 @@ public sealed partial class RocksStore : IStore
 }
 
 /// <summary>The store that a new cluster begins with. Its state has no view.</summary>
-public readonly record struct NewClusterStore(Guid StoreId, StoreState State);
+/// <param name="StoreId">The store's id.</param>
+/// <param name="State">Its state.</param>
+/// <param name="IsSalvaged">True if it had no watermark, and so may lack writes.</param>
+public readonly record struct NewClusterStore(Guid StoreId, StoreState State, bool IsSalvaged);

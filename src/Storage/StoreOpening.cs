@@ -14,7 +14,11 @@ namespace Diststore.Storage;
 /// <param name="StoredPending">The pending batches that RocksDB has.</param>
 /// <param name="Redone">The state with the redo log.</param>
 /// <param name="Format">The format.</param>
-internal sealed record OpenedStore(Guid Id, ImmutableList<Batch> StoredPending, RedoneState Redone, int Format);
+internal sealed record OpenedStore(Guid Id, ImmutableList<Batch> StoredPending, RedoneState Redone, int Format)
+{
+    /// <summary>The id of this opening; 0 if the store is only read.</summary>
+    public long Opening { get; init; }
+}
 
 /// <summary>
 /// Opens a store in two steps. <see cref="CheckFolder"/> only reads, and checks that the store belongs to this cluster
@@ -24,8 +28,11 @@ internal sealed record OpenedStore(Guid Id, ImmutableList<Batch> StoredPending, 
 internal static class StoreOpening
 {
     /// <summary>Checks the folder without changing it. Returns true if a new store has to be created.</summary>
+    /// <param name="options">The store's options.</param>
+    /// <param name="directory">The locked folder.</param>
+    /// <param name="isSalvage">True to accept a store whose watermark the operator has deleted.</param>
     /// <exception cref="StoreOpenException">The existing store must not be opened.</exception>
-    public static bool CheckFolder(RocksStoreOptions options, DataDirectory directory)
+    public static bool CheckFolder(RocksStoreOptions options, DataDirectory directory, bool isSalvage = false)
     {
         string path = options.Path;
         if (directory.Damage is { } damage)
@@ -43,10 +50,9 @@ internal static class StoreOpening
             return true;
         }
 
-        // The watermark file records which sequence RocksDB had reached. requiredSequence is 0 if nothing was recorded.
+        // The watermark file records which sequence RocksDB had reached, or 0.
         DurableWatermark watermark = ReadWatermark(path, directory);
-        long requiredSequence = watermark.Sequence;
-        bool mayBeNew = requiredSequence == 0 && !directory.HasMoreDataThanNewStore;
+        bool mayBeNew = watermark.Sequence == 0 && !directory.HasMoreDataThanNewStore;
         if (mayBeNew && !ReadOrThrow(path, () => RocksDbHandle.HasAllFamilies(path)))
         {
             return true; // the creation of the store was interrupted
@@ -61,11 +67,10 @@ internal static class StoreOpening
         }
 
         using RocksDbHandle db = OpenForCheck(options);
-        long rocksDbSequence = db.Sequence;
         byte[]? identityRow = ReadOrThrow(path, () => db.Get(ColumnFamily.Meta, MetaRows.Identity));
         if (identityRow is null)
         {
-            if (rocksDbSequence == 0 && mayBeNew)
+            if (db.Sequence == 0 && mayBeNew)
             {
                 return true; // the creation of the store was interrupted before the first write
             }
@@ -83,12 +88,42 @@ internal static class StoreOpening
             );
         }
 
-        if (rocksDbSequence < requiredSequence)
+        CheckLogs(db, path, watermark);
+        if (!isSalvage && ReadOrThrow(path, () => FindWatermarkFault(db, path, watermark)) is { } fault)
+        {
+            throw Damaged(path, fault);
+        }
+
+        return false;
+    }
+
+    /// <summary>Returns why the watermark cannot show that the store is complete; null if it can.</summary>
+    public static string? FindWatermarkFault(RocksDbHandle db, string path, DurableWatermark watermark)
+    {
+        if (!watermark.IsWhole)
+        {
+            // The watermark is on the disk before the first fold. Formats 9 and 10 had neither folds nor a whole one.
+            bool hasFolded = MetaRows.ReadRedo(db) != default || RedoLog.Exists(path);
+            return hasFolded
+                ? $"its file {WatermarkFile.Name} is missing or unreadable, so lost writes would go unnoticed"
+                : null;
+        }
+
+        // RocksDB replays each later log that it finds in the folder, even if the logs in between are gone.
+        long opening = MetaRows.ReadOpening(db);
+        return opening == watermark.Opening || opening == watermark.FormerOpening
+            ? null
+            : "its files are from different times, as after an archive was unpacked into a folder that was not empty";
+    }
+
+    private static void CheckLogs(RocksDbHandle db, string path, DurableWatermark watermark)
+    {
+        if (db.Sequence < watermark.Sequence)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Truncated,
                 $"the log in the data directory {path} was cut off or is damaged: "
-                    + $"only {rocksDbSequence} of its {requiredSequence} records can be read"
+                    + $"only {db.Sequence} of its {watermark.Sequence} records can be read"
             );
         }
 
@@ -102,8 +137,6 @@ internal static class StoreOpening
                     + $"only {readable - start.Records} of at least {synced - start.Records} records can be read"
             );
         }
-
-        return false;
     }
 
     /// <summary>Opens the store for writing, and creates it if it is new. An older format is upgraded.</summary>
@@ -114,6 +147,7 @@ internal static class StoreOpening
     )
     {
         DurableWatermark watermark = ReadWatermark(options.Path, directory);
+        directory.UnshareFiles();
         RocksDbHandle db = OpenDatabase(options, isReadOnly: false);
         try
         {
@@ -128,8 +162,18 @@ internal static class StoreOpening
                 WriteIdentity(db, options, opened.Id);
             }
 
-            directory.Watermark.Open(db.Sequence, watermark);
-            return (db, opened);
+            // The numbers of the redo log hold until that log is replayed.
+            long former = ReadOrThrow(options.Path, () => MetaRows.ReadOpening(db));
+            long opening = RedoLog.DrawOpening();
+            directory.Watermark.Open(
+                watermark with
+                {
+                    Sequence = db.Sequence,
+                    Opening = opening,
+                    FormerOpening = former,
+                }
+            );
+            return (db, opened with { Opening = opening });
         }
         catch (Exception)
         {
@@ -189,7 +233,8 @@ internal static class StoreOpening
 
         state = state with { Pending = pending.ToImmutable() };
         RedoPosition start = MetaRows.ReadRedo(db);
-        RedoneState redone = RedoneState.Of(state, start.Records, RedoLog.Read(path, start), watermark.Applied);
+        IEnumerable<RedoRecord> records = RedoLog.Read(path, start).Select(RedoRecord.Read);
+        RedoneState redone = RedoneState.Of(state, start.Records, records, watermark.Applied);
         return redone.HasGap
             ? throw new InvalidDataException($"the batches of the redo log do not follow {last}")
             : new OpenedStore(id, state.Pending, redone, MetaRows.ReadFormat(identity));

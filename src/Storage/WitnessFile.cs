@@ -22,15 +22,19 @@ namespace Diststore.Storage;
 internal sealed class WitnessFile : IWitnessLog, IDisposable
 {
     private const int PrefixBytes = sizeof(int) + sizeof(long);
-    private const int HeaderBytes = PrefixBytes + (5 * sizeof(long));
+    private const int HeaderBytes = PrefixBytes + (6 * sizeof(long));
+    private const int ShortHeaderBytes = HeaderBytes - sizeof(long); // formats 10 and 11 lack the restored bytes
 
-    // A page ends with the batch that exceeds one of these: the bytes that it has, and those that it has skipped too.
+    // A page ends with the batch that exceeds one of these: the bytes that it has, those that it has skipped too, and
+    // those that its patches restore. The reader applies a page in one step, and stores each changed value once.
     private const int PageBytes = 1 << 20;
     private const int MaxReadBytes = 8 << 20;
+    private const int MaxRestoredBytes = 512 << 20;
 
     private readonly string _path;
     private readonly DiskThreads _thread; // one thread, so the operations run in order
     private volatile WitnessLogState _state = WitnessLogState.Damaged;
+    private int _headerBytes = HeaderBytes; // a log keeps the header with which it began
 
     /// <summary>Opens the log in a data directory.</summary>
     /// <param name="folder">The data directory.</param>
@@ -85,25 +89,27 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
         // Opened each time, so that a deleted file fails. With an open handle, its batches would go nowhere.
         using SafeFileHandle file = File.OpenHandle(_path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
         WitnessLogState state = _state.Id == id ? _state : new WitnessLogState(id);
+        int headerBytes = _state.Id == id ? _headerBytes : HeaderBytes;
 
         // A new log needs its id on disk. Without a batch, the header is the write that proves the disk.
         if (_state.Id != id || batch is null)
         {
-            RandomAccess.Write(file, HeaderOf(state), fileOffset: 0);
+            RandomAccess.Write(file, HeaderOf(state, headerBytes), fileOffset: 0);
         }
 
         if (batch is not null)
         {
             RowWriter body = RowFormat.AppendBatch(new RowWriter().Position(commit).Position(batch.Last), batch);
             ReadOnlySpan<byte> record = RecordOf(body, id);
-            RandomAccess.Write(file, record, HeaderBytes + state.Bytes);
-            state = state.With(batch.Last, commit, record.Length);
+            RandomAccess.Write(file, record, headerBytes + state.Bytes);
+            state = state.With(batch with { Messages = null }, commit, record.Length);
         }
 
         DurableFiles.Fsync(file, _path);
 
         // Otherwise later damage to the last record would pass as a torn append. Either header is right after a crash.
-        RandomAccess.Write(file, HeaderOf(state), fileOffset: 0);
+        RandomAccess.Write(file, HeaderOf(state, headerBytes), fileOffset: 0);
+        _headerBytes = headerBytes;
         _state = state;
         return state;
     }
@@ -112,13 +118,14 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
     {
         RequireIntact();
         using FileStream file = OpenForReads();
-        file.Position = HeaderBytes + offset;
-        long end = HeaderBytes + (_state.Id == id ? _state.Bytes : 0);
+        file.Position = _headerBytes + offset;
+        long end = _headerBytes + (_state.Id == id ? _state.Bytes : 0);
         long limit = Math.Min(end, file.Position + MaxReadBytes);
         List<Batch> batches = [];
         LogPosition commit = default;
         long bytes = 0;
-        while (file.Position < limit && bytes < PageBytes)
+        long restoredBytes = 0;
+        while (file.Position < limit && bytes < PageBytes && restoredBytes < MaxRestoredBytes)
         {
             byte[] body = ReadRecord(file, id) ?? throw new IOException($"{_path} is damaged");
             var reader = new RowReader(body);
@@ -127,10 +134,11 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
             {
                 batches.Add(RowFormat.ReadBatch(reader.Rest));
                 bytes += body.Length;
+                restoredBytes += batches[^1].CountBytes();
             }
         }
 
-        return new WitnessPage([.. batches], file.Position - HeaderBytes, commit, IsComplete: file.Position >= end);
+        return new WitnessPage([.. batches], file.Position - _headerBytes, commit, IsComplete: file.Position >= end);
     }
 
     private WitnessLogState Clear(bool setsAside)
@@ -142,7 +150,8 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
         }
 
         _state = WitnessLogState.Damaged; // until the new file is complete
-        DurableFiles.Write(_path, HeaderOf(WitnessLogState.None));
+        DurableFiles.Write(_path, HeaderOf(WitnessLogState.None, HeaderBytes));
+        _headerBytes = HeaderBytes;
         _state = WitnessLogState.None;
         return _state;
     }
@@ -158,7 +167,7 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
     private FileStream OpenForReads() =>
         new(_path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite, bufferSize: 64 << 10);
 
-    private static WitnessLogState ReadState(FileStream file)
+    private WitnessLogState ReadState(FileStream file)
     {
         if (ReadRecord(file, seed: 0) is not { } header)
         {
@@ -167,17 +176,20 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
 
         var reader = new RowReader(header);
         var state = new WitnessLogState(reader.Long(), reader.Long(), reader.Long(), reader.Position());
-        if (file.Length < HeaderBytes + state.Bytes)
+        _headerBytes = PrefixBytes + header.Length;
+        state = state with { RestoredBytes = _headerBytes == ShortHeaderBytes ? state.Bytes : reader.Long() };
+        if (file.Length < _headerBytes + state.Bytes)
         {
             return WitnessLogState.Damaged;
         }
 
-        file.Position = HeaderBytes + state.Bytes;
+        file.Position = _headerBytes + state.Bytes;
         while (ReadRecord(file, state.Id) is { } body)
         {
             reader = new RowReader(body);
             LogPosition commit = reader.Position();
-            state = state.With(reader.Position(), commit, PrefixBytes + body.Length);
+            _ = reader.Position(); // the end of the batch
+            state = state.With(RowFormat.ReadBatch(reader.Rest), commit, PrefixBytes + body.Length);
         }
 
         return state;
@@ -205,8 +217,11 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
         return isWhole && reader.Long() == (long)XxHash3.HashToUInt64(body, seed) ? body : null;
     }
 
-    private static ReadOnlySpan<byte> HeaderOf(WitnessLogState state) =>
-        RecordOf(new RowWriter().Long(state.Id).Long(state.Bytes).Long(state.End).Position(state.Commit), seed: 0);
+    private static ReadOnlySpan<byte> HeaderOf(WitnessLogState state, int headerBytes)
+    {
+        RowWriter body = new RowWriter().Long(state.Id).Long(state.Bytes).Long(state.End).Position(state.Commit);
+        return RecordOf(headerBytes == ShortHeaderBytes ? body : body.Long(state.RestoredBytes), seed: 0);
+    }
 
     private static ReadOnlySpan<byte> RecordOf(RowWriter body, long seed)
     {

@@ -43,7 +43,7 @@ public sealed class MemoryWitnessLog : IWitnessLog
             if (batch is not null)
             {
                 _records.Add((batch with { Messages = null }, commit));
-                _state = _state.With(batch.Last, commit, batch.CountBytes());
+                _state = _state.With(batch, commit, batch.CountBytes());
             }
 
             return Task.CompletedTask;

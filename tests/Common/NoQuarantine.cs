@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 
 namespace Diststore.Tests.Common;
@@ -9,6 +10,8 @@ internal sealed class NoQuarantine : IQuarantine
     public IReadOnlyList<QuarantinedStore> All => [];
 
     public ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted) => new((Entry?)null);
+
+    public ValueTask<Batch?> ReadBatchAsync(LogPosition last) => new((Batch?)null);
 
     public ValueTask<KeyVersion[]> ReadIndexAsync(long after) => new([]);
 

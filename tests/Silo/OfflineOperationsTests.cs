@@ -95,6 +95,21 @@ public sealed class OfflineOperationsTests : IDisposable
     }
 
     [Fact]
+    public async Task A_source_without_its_watermark_is_salvaged_with_a_warning()
+    {
+        await using (RocksStore store = Open())
+        {
+            await WriteAsync(store, "key");
+        }
+
+        Assert.DoesNotContain("Warning", await RunAsync(OfflineAction.Source, "a"), StringComparison.Ordinal);
+        File.Delete(Path.Combine(_settings.DataPath, "diststore.mark"));
+
+        Assert.Contains("may lack writes", await RunAsync(OfflineAction.Source, "a"), StringComparison.Ordinal);
+        Assert.Equal(1, await CountAsync());
+    }
+
+    [Fact]
     public async Task A_damaged_store_is_not_described_as_empty()
     {
         await using (RocksStore store = Open())

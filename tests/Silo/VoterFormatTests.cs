@@ -36,6 +36,21 @@ public sealed class VoterFormatTests
         Assert.Equal(File.ReadAllText(path["voter.0"]), File.ReadAllText(path["voter.1"]));
     }
 
+    [Fact]
+    public async Task A_copy_of_hard_links_keeps_its_state_and_opens_while_the_voter_goes_on()
+    {
+        Needs.Linux("cp and the number of a file's links");
+        using TempDirectory path = FrozenFiles.Copy("voter", FrozenFiles.ThirdRelease);
+        using var copy = new TempDirectory();
+        Programs.Run("cp", "-al", path.Path, copy["voter"]);
+
+        using VoterFolder folder = VoterFolder.Open(path.Path);
+        await folder.SaveAsync(folder.Saved! with { WriteCount = 10 });
+
+        using VoterFolder copied = VoterFolder.Open(copy["voter"]);
+        Assert.Equal(9, copied.Saved!.WriteCount);
+    }
+
     [Theory]
     [InlineData(0, "stop all nodes, delete the folder voter")] // has no number
     [InlineData(99, "Run the newer version that wrote it[.]?$")]

@@ -51,7 +51,11 @@ public sealed class LogHoleTests : IDisposable
         TestFolder? copy = null;
         await FillAsync(_ => copy = _folder.CopyAsKilled());
         using TestFolder killed = copy!;
-        File.Delete(Path.Combine(killed.Options.Path, WatermarkFile.Name));
+        using (var watermark = new WatermarkFile(killed.Options.Path))
+        {
+            watermark.Open(watermark.Read() with { Sequence = 0 }); // a fold is recorded only after its fsync
+        }
+
         using (FileStream newest = File.OpenWrite(killed.NewestLog()))
         {
             newest.SetLength(newest.Length - 5);

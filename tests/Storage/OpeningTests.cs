@@ -54,7 +54,7 @@ public sealed class OpeningTests : IDisposable
             db.DropColumnFamily("lengths");
         }
 
-        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 8, this one reads 9 to 11)");
+        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 8, this one reads 9 to 12)");
     }
 
     [Fact]
@@ -145,7 +145,7 @@ public sealed class OpeningTests : IDisposable
     {
         await MakeAsync();
         string mark = Path.Combine(_folder.Options.Path, "diststore.mark");
-        for (long at = 1; at < new FileInfo(mark).Length; at += sizeof(long))
+        for (long at = 1; at < new FileInfo(mark).Length; at += 2 * sizeof(long))
         {
             Flip(mark, at);
             await using RocksStore store = _folder.Open();

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -53,6 +54,17 @@ public abstract class WitnessLogContract
     }
 
     [Fact]
+    public async Task A_patch_counts_with_the_value_that_it_restores()
+    {
+        await AppendPatchesAsync(count: 3, valueBytes: 1 << 30);
+        Assert.False(Log.State.IsFull);
+
+        await AppendPatchesAsync(count: 1, valueBytes: 1 << 30);
+
+        Assert.True(Log.State.IsFull);
+    }
+
+    [Fact]
     public async Task A_log_of_another_id_is_empty_and_replaces_the_former_one()
     {
         await AppendAsync(count: 3);
@@ -83,6 +95,19 @@ public abstract class WitnessLogContract
             [new Entry($"key-{sequence}", new byte[valueBytes], null, new LogPosition(epoch, sequence))],
             DateTimeOffset.UnixEpoch
         );
+
+    // Each batch has a patch without steps, as after a new expiry.
+    protected async Task AppendPatchesAsync(int count, int valueBytes)
+    {
+        byte[] patch = new byte[sizeof(long) + sizeof(int)];
+        BinaryPrimitives.WriteInt32BigEndian(patch.AsSpan(sizeof(long)), valueBytes);
+        for (int sequence = 1; sequence <= count; sequence++)
+        {
+            var entry = new Entry("key", patch, null, new LogPosition(1, sequence));
+            Batch batch = BatchAt(1, sequence) with { Entries = [LoggedEntry.Read(entry, isPatch: true)] };
+            await Log.AppendAsync(Id, batch, commit: batch.Before);
+        }
+    }
 
     protected async Task AppendAsync(int count, int valueBytes = 10)
     {
@@ -149,6 +174,46 @@ public sealed class WitnessFileTests : WitnessLogContract, IDisposable
         await Log.AppendAsync(Id, BatchAt(1, 4), default);
         Reopen();
         Assert.Equal(4, Log.State.End);
+    }
+
+    [Fact]
+    public async Task A_page_ends_when_its_patches_restore_many_bytes()
+    {
+        await AppendPatchesAsync(count: 6, valueBytes: 128 << 20);
+
+        WitnessPage page = await Log.ReadAsync(Id, offset: 0, after: 0);
+
+        Assert.Equal((4, false), (page.Batches.Length, page.IsComplete));
+    }
+
+    [Fact]
+    public async Task The_restored_bytes_survive_a_restart()
+    {
+        await AppendPatchesAsync(count: 2, valueBytes: 1 << 20);
+        WitnessLogState before = Log.State;
+
+        Reopen();
+
+        Assert.Equal(before, Log.State);
+    }
+
+    [Fact]
+    public async Task A_log_of_format_11_is_continued_with_its_short_header_and_the_next_log_gets_the_long_one()
+    {
+        string frozen = FrozenFiles.PathOf($"witness/{DataDirectory.WitnessName}", FrozenFiles.ThirdRelease);
+        File.Copy(frozen, FilePath, overwrite: true);
+        Reopen();
+        long id = Log.State.Id;
+        List<Entry> before = await ReadAllAsync(id);
+
+        await Log.AppendAsync(id, BatchAt(6, 13), default);
+        Reopen();
+        Assert.Equal([.. before, .. BatchAt(6, 13).WholeEntries()], await ReadAllAsync(id));
+
+        await AppendPatchesAsync(count: 1, valueBytes: 1 << 20);
+        WitnessLogState next = Log.State;
+        Reopen();
+        Assert.Equal(next, Log.State);
     }
 
     [Fact]

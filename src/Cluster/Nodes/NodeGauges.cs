@@ -109,8 +109,11 @@ internal sealed class NodeGauges(Meter meter, Node node, RoleManager roleManager
             "1 if no in-sync master is alive, so that nothing can be written; else 0.",
             () => node.Availability.Refusal == WriteRefusal.MastersMissing ? 1 : 0
         );
-        AddGauge("diststore.witness.log.size", "By", "The size of the node's log as a witness; 0 without one.", () =>
-            context.Store.WitnessLog.State.Bytes
+        AddGauge(
+            "diststore.witness.log.size",
+            "By",
+            "The size of the node's log as a witness, with the whole values of its patches; 0 without one.",
+            () => context.Store.WitnessLog.State.RestoredBytes
         );
         AddGauge(
             "diststore.voters.missing",

@@ -141,6 +141,11 @@ internal static class OfflineOperations
 
         NewClusterStore store = PrepareStoreForNewCluster(settings);
         report += $" The new cluster starts with {KeyCountText.Of(store.State.Entries)}.";
+        if (store.IsSalvaged)
+        {
+            report += " Warning: the store had no file diststore.mark, so it may lack writes.";
+        }
+
         if (settings.Cluster.Join.Count == 0)
         {
             // Without Cluster:Join, the only voter keeps its state in memory. So no former view has to be replaced.

@@ -45,6 +45,7 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
             for (int i = 0; i < FileCount; i++)
             {
                 string file = Path.Combine(path, $"voter.{i}");
+                HardLinks.Unshare(file);
                 files.Add(File.OpenHandle(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None));
             }
 

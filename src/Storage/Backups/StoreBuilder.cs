@@ -83,7 +83,7 @@ internal sealed class StoreBuilder : IDisposable
         MetaRows.Write(rows.PutMeta, _options.ClusterId, id, state);
         rows.Write();
         _rocksDb.FsyncWal();
-        _directory.Watermark.Open(_rocksDb.Sequence);
+        _directory.Watermark.Open(new DurableWatermark { Sequence = _rocksDb.Sequence });
         return state;
     }
 

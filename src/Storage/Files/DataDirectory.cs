@@ -55,6 +55,9 @@ public sealed class DataDirectory : IDisposable
         WatermarkName,
     ];
 
+    // A store writes these files in place, or locks them. RocksDB continues no other file of an earlier opening.
+    private static readonly string[] ReusedFilePatterns = ["LOCK", RedoLog.FilePattern, WitnessName, WatermarkName];
+
     // Any of these files shows that a folder has a store or its remains. A *.log or *.sst file alone may belong to
     // another program.
     private static readonly string[] FilesThatProveAStore = ["CURRENT", LockName, WatermarkName, DamageName];
@@ -91,11 +94,12 @@ public sealed class DataDirectory : IDisposable
         || Directory.EnumerateFiles(_path, "*.log").Any();
 
     /// <summary>
-    /// True if the folder has a table file, or a longer WAL than a new store has. Such a folder is never the remains of
-    /// an interrupted creation.
+    /// True if the folder has a table file, a redo log, or a longer WAL than a new store has. Such a folder is never
+    /// the remains of an interrupted creation.
     /// </summary>
     public bool HasMoreDataThanNewStore =>
         Directory.EnumerateFiles(_path, "*.sst").Any()
+        || RedoLog.Exists(_path)
         || new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(static log => log.Length) > MaxNewStoreWalBytes;
 
     /// <summary>The damage that an earlier process found, or <see langword="null"/>.</summary>
@@ -209,11 +213,7 @@ public sealed class DataDirectory : IDisposable
         string file = Path.Combine(path, LockName);
         try
         {
-            return new DataDirectory(
-                path,
-                new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None),
-                isExposed
-            );
+            return new DataDirectory(path, OpenLockFile(file), isExposed);
         }
         catch (UnauthorizedAccessException e)
         {
@@ -239,6 +239,20 @@ public sealed class DataDirectory : IDisposable
         }
     }
 
+    // A lock on a shared file would also keep a node out of the folder that has the other link.
+    private static FileStream OpenLockFile(string file)
+    {
+        if (HardLinks.IsShared(file))
+        {
+            using FileStream shared = Open(); // throws if a node is running
+            File.Delete(file);
+        }
+
+        return Open();
+
+        FileStream Open() => new(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+    }
+
     // Only the owner may change a folder's mode. A container's volume often belongs to root, and is writable for the
     // node's group. The node's files are private there too, because of the umask of its process.
     [UnsupportedOSPlatform("windows")]
@@ -260,6 +274,17 @@ public sealed class DataDirectory : IDisposable
 
     private static IReadOnlyList<string> FilesIn(string path) =>
         [.. StoreFilePatterns.SelectMany(pattern => Directory.EnumerateFiles(path, pattern)).Distinct()];
+
+    /// <summary>
+    /// Makes sure that writes to the store change no copy of the folder, see <see cref="HardLinks"/>.
+    /// </summary>
+    public void UnshareFiles()
+    {
+        foreach (string file in ReusedFilePatterns.SelectMany(pattern => Directory.GetFiles(_path, pattern)))
+        {
+            HardLinks.Unshare(file);
+        }
+    }
 
     /// <summary>Deletes the store's files. Other files stay.</summary>
     public void Clear()

@@ -2,11 +2,12 @@ using System.Runtime.InteropServices;
 
 namespace Diststore.Storage.Files;
 
-/// <summary>The owner and the type of a file. .NET has no API for them. Linux only.</summary>
+/// <summary>The owner, the type and the links of a file. .NET has no API for them. Linux only.</summary>
 /// <param name="User">User id of the owner.</param>
 /// <param name="Group">Group id.</param>
 /// <param name="IsRegular">False for a directory, a device, a pipe or a link.</param>
-public readonly partial record struct FileStatus(int User, int Group, bool IsRegular)
+/// <param name="Links">The number of its hard links.</param>
+public readonly partial record struct FileStatus(int User, int Group, bool IsRegular, int Links)
 {
     private const int CurrentDirectory = -100; // AT_FDCWD
     private const int NoFollow = 0x100; // AT_SYMLINK_NOFOLLOW
@@ -16,6 +17,7 @@ public readonly partial record struct FileStatus(int User, int Group, bool IsReg
 
     // The layout of struct statx, see statx(2). It is the same on every architecture.
     private const int StatusBytes = 256;
+    private const int LinksOffset = 16;
     private const int UserOffset = 20;
     private const int GroupOffset = 24;
     private const int ModeOffset = 28;
@@ -36,7 +38,8 @@ public readonly partial record struct FileStatus(int User, int Group, bool IsReg
         return new FileStatus(
             MemoryMarshal.Read<int>(status[UserOffset..]),
             MemoryMarshal.Read<int>(status[GroupOffset..]),
-            (MemoryMarshal.Read<ushort>(status[ModeOffset..]) & TypeMask) == RegularType
+            (MemoryMarshal.Read<ushort>(status[ModeOffset..]) & TypeMask) == RegularType,
+            MemoryMarshal.Read<int>(status[LinksOffset..])
         );
     }
 

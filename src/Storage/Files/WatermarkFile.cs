@@ -6,20 +6,11 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Diststore.Storage.Files;
 
-/// <summary>What a <see cref="WatermarkFile"/> requires of a store.</summary>
-/// <param name="Sequence">RocksDB's own sequence number of the last fsynced write.</param>
-/// <param name="IsManifestCut">
-/// True if RocksDB's manifest, the list of table files, is shorter than the recorded length. The manifest then lacks
-/// the newest table files, and RocksDB would delete those files.
-/// </param>
-/// <param name="Records">The number of records of the redo log that were synced.</param>
-/// <param name="Applied">The last apply, if the machine has run since. No record may have it yet.</param>
-internal readonly record struct DurableWatermark(long Sequence, bool IsManifestCut, long Records, AppliedMark Applied);
-
 /// <summary>
 /// Records how far the redo log, RocksDB's write-ahead log and its manifest were written. Otherwise a file that has lost
 /// its end would look like one after a power cut. The file is not fsynced with each change: an older number is still a
-/// valid minimum. Each number has one writer at a time, and is written in place with one system call.
+/// valid minimum. Each change overwrites the whole file, which fits into one sector, with one system call. The methods
+/// that record are thread-safe, but each number has one writer at a time.
 /// </summary>
 internal sealed class WatermarkFile(string folder) : IDisposable
 {
@@ -27,8 +18,8 @@ internal sealed class WatermarkFile(string folder) : IDisposable
 
     private const string ManifestPrefix = "MANIFEST-";
 
-    // Each number is followed by its bitwise complement, so that a changed byte shows. The second place is unused, and
-    // formats 9 and 10 end with the boot id.
+    // Each number is followed by its bitwise complement, so that a changed byte shows. The second place is unused.
+    // Formats 9 and 10 end with the boot id, and format 11 with the last apply.
     private const int PlaceBytes = 2 * sizeof(long);
     private const int SequencePlace = 0;
     private const int ManifestNumberPlace = 2;
@@ -36,9 +27,17 @@ internal sealed class WatermarkFile(string folder) : IDisposable
     private const int BootIdPlace = 4;
     private const int RecordsPlace = 5;
     private const int AppliedPlace = 6; // four numbers
-    private const int Places = 10;
+    private const int LogEndPlace = 10; // two numbers
+    private const int OpeningPlace = 12;
+    private const int FormerOpeningPlace = 13;
+
+    // A second copy of the numbers follows these places, so that a changed byte does not condemn an intact store.
+    private const int Places = 14;
+    private const int FileBytes = 2 * Places * PlaceBytes;
 
     private readonly string _path = Path.Combine(folder, Name);
+    private readonly Lock _lock = new();
+    private readonly byte[] _content = new byte[FileBytes]; // guarded by _lock
     private SafeFileHandle? _file;
     private FileStream? _manifest;
     private long _manifestLength;
@@ -50,21 +49,14 @@ internal sealed class WatermarkFile(string folder) : IDisposable
         return long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : 0;
     }
 
-    /// <summary>
-    /// Reads the file, and compares the manifest's length with the recorded one. A number that is missing or damaged
-    /// counts as 0, and so requires nothing of the store.
-    /// </summary>
+    /// <summary>Reads the file, and compares the manifest's length with the recorded one.</summary>
     /// <exception cref="StoreOpenException">A node is running on the folder.</exception>
     public DurableWatermark Read()
     {
         byte[] bytes = ReadBytes();
-        Array.Resize(ref bytes, Places * PlaceBytes);
-        long? Number(int place)
-        {
-            long number = BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(place * PlaceBytes));
-            long complement = BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan((place * PlaceBytes) + sizeof(long)));
-            return number == ~complement ? number : null;
-        }
+        Array.Resize(ref bytes, FileBytes);
+        long? Number(int place) => NumberAt(bytes, place) ?? NumberAt(bytes, Places + place);
+        long?[] Numbers(int first, int count) => [.. Enumerable.Range(first, count).Select(Number)];
 
         bool isManifestCut =
             FindManifest() is { } manifest
@@ -72,31 +64,48 @@ internal sealed class WatermarkFile(string folder) : IDisposable
             && manifest.Length < Number(ManifestLengthPlace);
         Guid boot = BootId();
         bool isSameBoot = boot != Guid.Empty && new Guid(bytes.AsSpan(BootIdPlace * PlaceBytes, PlaceBytes)) == boot;
-        long?[] mark = [.. Enumerable.Range(AppliedPlace, Places - AppliedPlace).Select(Number)];
         AppliedMark applied =
-            isSameBoot && mark is [{ } epoch, { } sequence, { } entries, { } digest]
+            isSameBoot && Numbers(AppliedPlace, 4) is [{ } epoch, { } sequence, { } entries, { } digest]
                 ? new AppliedMark(new LogPosition(epoch, sequence), entries, digest)
                 : default;
-        return new DurableWatermark(Number(SequencePlace) ?? 0, isManifestCut, Number(RecordsPlace) ?? 0, applied);
+        int[] required = [SequencePlace, ManifestNumberPlace, ManifestLengthPlace, RecordsPlace];
+        return new DurableWatermark
+        {
+            IsWhole = required.All(place => Number(place) is not null),
+            Sequence = Number(SequencePlace) ?? 0,
+            IsManifestCut = isManifestCut,
+            Records = Number(RecordsPlace) ?? 0,
+            LogEnd = Numbers(LogEndPlace, 2) is [{ } endEpoch, { } end] ? new LogPosition(endEpoch, end) : null,
+            Applied = applied,
+            Opening = Number(OpeningPlace) ?? 0,
+            FormerOpening = Number(FormerOpeningPlace) ?? 0,
+        };
     }
 
-    /// <summary>Writes the file anew with RocksDB's present sequence, and keeps it open and locked.</summary>
-    /// <param name="sequence">That sequence.</param>
-    /// <param name="former">What the file said before, which holds until the redo log is replayed.</param>
-    public void Open(long sequence, DurableWatermark former = default)
+    /// <summary>Writes the file anew with the present manifest, and keeps it open and locked.</summary>
+    public void Open(DurableWatermark watermark)
     {
-        _file = File.OpenHandle(_path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.None);
-        Write(ManifestLengthPlace, [0]);
-        if (FindManifest() is { } manifest)
+        FileInfo? manifest = FindManifest();
+        lock (_lock)
         {
-            _manifest = manifest.Open(FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-            Write(ManifestNumberPlace, [NumberOf(manifest)]);
+            Set(SequencePlace, [watermark.Sequence]);
+            Set(ManifestNumberPlace, [manifest is null ? 0 : NumberOf(manifest)]);
+            Set(ManifestLengthPlace, [0]);
+            BootId().ToByteArray().CopyTo(_content, BootIdPlace * PlaceBytes);
+            Set(RecordsPlace, [watermark.Records]);
+            if (watermark.LogEnd is { } end)
+            {
+                Set(LogEndPlace, [end.Epoch, end.Sequence]);
+            }
+
+            Set(OpeningPlace, [watermark.Opening]);
+            Set(FormerOpeningPlace, [watermark.FormerOpening]);
         }
 
-        RecordFsynced(sequence);
-        RecordLogged(former.Records);
-        RecordApplied(former.Applied);
-        RandomAccess.Write(_file, BootId().ToByteArray(), BootIdPlace * PlaceBytes);
+        _file = File.OpenHandle(_path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.None);
+        RecordApplied(watermark.Applied);
+        _manifest = manifest?.Open(FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+        RecordManifestLength();
         DurableFiles.Fsync(_file, Name);
         DurableFiles.FsyncFolder(folder);
     }
@@ -108,8 +117,15 @@ internal sealed class WatermarkFile(string folder) : IDisposable
         RecordManifestLength();
     }
 
-    /// <summary>Records the number of records in the redo log that are synced.</summary>
-    public void RecordLogged(long records) => Write(RecordsPlace, [records]);
+    /// <summary>Records the number of synced records in the redo log, and the end of the replicated log.</summary>
+    public void RecordLogged(long records, LogPosition end)
+    {
+        lock (_lock)
+        {
+            Set(RecordsPlace, [records]);
+            Write(LogEndPlace, [end.Epoch, end.Sequence]);
+        }
+    }
 
     public void RecordApplied(AppliedMark mark) =>
         Write(AppliedPlace, [mark.Position.Epoch, mark.Position.Sequence, mark.Entries, mark.Digest]);
@@ -186,15 +202,33 @@ internal sealed class WatermarkFile(string folder) : IDisposable
         }
     }
 
+    // Returns null if the number is missing or damaged.
+    private static long? NumberAt(byte[] bytes, int place)
+    {
+        long number = BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(place * PlaceBytes));
+        long complement = BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan((place * PlaceBytes) + sizeof(long)));
+        return number == ~complement ? number : null;
+    }
+
     private void Write(int place, ReadOnlySpan<long> numbers)
     {
-        Span<byte> bytes = stackalloc byte[numbers.Length * PlaceBytes];
+        lock (_lock)
+        {
+            Set(place, numbers);
+            RandomAccess.Write(_file!, _content, fileOffset: 0);
+        }
+    }
+
+    // Changes both copies of the numbers in _content.
+    private void Set(int place, ReadOnlySpan<long> numbers)
+    {
+        Span<byte> bytes = _content.AsSpan(place * PlaceBytes, numbers.Length * PlaceBytes);
         for (int i = 0; i < numbers.Length; i++)
         {
             BinaryPrimitives.WriteInt64BigEndian(bytes[(i * PlaceBytes)..], numbers[i]);
             BinaryPrimitives.WriteInt64BigEndian(bytes[((i * PlaceBytes) + sizeof(long))..], ~numbers[i]);
         }
 
-        RandomAccess.Write(_file!, bytes, place * PlaceBytes);
+        bytes.CopyTo(_content.AsSpan((Places + place) * PlaceBytes));
     }
 }

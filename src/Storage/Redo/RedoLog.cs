@@ -17,7 +17,7 @@ namespace Diststore.Storage.Redo;
 /// the next block. No block is written twice in a generation, so a power cut cannot tear a record that was synced. No
 /// client can guess a generation, so neither an old record nor a value in it passes as a new record.
 /// </remarks>
-internal sealed class RedoLog(string folder, long records) : IDisposable
+internal sealed class RedoLog(string folder, long records, long opening) : IDisposable
 {
     public const string FilePattern = "diststore.redo.?";
 
@@ -27,11 +27,12 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
     private const int HeaderBytes = HashOffset + sizeof(long);
     private const int MinGrowthBytes = 16 * BlockBytes;
     private const int MaxGrowthBytes = 1 << 20;
+    private const ulong MaxGenerationsPerOpening = uint.MaxValue;
 
     private static readonly byte[] Zeros = new byte[MaxGrowthBytes];
 
     private readonly RowWriter _record = new();
-    private long _generation = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
+    private long _generation = opening;
     private SafeFileHandle? _file; // of this generation, from its first record on
     private long _fileBytes;
     private long _syncedRecords = records;
@@ -44,6 +45,12 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
 
     public bool NeedsSync { get; private set; }
 
+    /// <summary>Returns the random id of a new opening of the store. Its generations count up from this id.</summary>
+    public static long DrawOpening() => BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
+
+    /// <summary>Returns true if a folder has a file of the log, even an empty one.</summary>
+    public static bool Exists(string folder) => Directory.EnumerateFiles(folder, FilePattern).Any();
+
     /// <summary>Returns the bodies of the records from a position on, up to the first one that is missing or torn.</summary>
     public static IEnumerable<byte[]> Read(string folder, RedoPosition start) =>
         Read(folder, start, skipsDamage: false).TakeWhile((body, i) => RedoRecord.NumberOf(body) == start.Records + i);
@@ -51,6 +58,18 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
     /// <summary>Returns the bodies of all readable records from a position on, also those behind a gap.</summary>
     public static IEnumerable<byte[]> Salvage(string folder, RedoPosition start) =>
         Read(folder, start, skipsDamage: true);
+
+    /// <summary>
+    /// Returns the bodies of all readable records of an opening, in no order. They include records that were folded and
+    /// are not yet overwritten, and batches that were dropped.
+    /// </summary>
+    public static IEnumerable<byte[]> SalvageOpening(string folder, long opening)
+    {
+        bool IsOfOpening(long generation) => (ulong)(generation - opening) <= MaxGenerationsPerOpening;
+        return Directory
+            .GetFiles(folder, FilePattern)
+            .SelectMany(path => ReadFile(path, IsOfOpening, skipsDamage: true));
+    }
 
     /// <summary>
     /// Returns the number of records up to the first one that is missing or torn, and the number that were synced. If the
@@ -62,7 +81,7 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
     public static (long Readable, long Synced) Count(string folder, RedoPosition start, DurableWatermark watermark)
     {
         // As after "rm diststore.*". Even a store that was closed in order keeps its empty files.
-        bool isAllGone = watermark.Sequence == 0 && start != default && Directory.GetFiles(folder, FilePattern) is [];
+        bool isAllGone = watermark.Sequence == 0 && start != default && !Exists(folder);
         long synced = isAllGone ? start.Records + 1 : watermark.Records;
         long readable = start.Records;
         foreach (byte[] body in Salvage(folder, start))
@@ -160,26 +179,39 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
                 continue;
             }
 
-            using SafeFileHandle file = File.OpenHandle(PathOf(folder, generation), share: FileShare.ReadWrite);
-            long fileBytes = RandomAccess.GetLength(file);
-            for (long offset = 0; offset < fileBytes; )
+            foreach (byte[] body in ReadFile(PathOf(folder, generation), found => found == generation, skipsDamage))
             {
-                byte[]? body = ReadBody(file, generation, offset, fileBytes);
-                if (body is not null)
-                {
-                    yield return body;
-                }
-                else if (!skipsDamage)
-                {
-                    break;
-                }
-
-                offset += Padded(HeaderBytes + (body?.Length ?? 0L));
+                yield return body;
             }
         }
     }
 
-    private static byte[]? ReadBody(SafeFileHandle file, long generation, long offset, long fileBytes)
+    private static IEnumerable<byte[]> ReadFile(string path, Func<long, bool> isWantedGeneration, bool skipsDamage)
+    {
+        using SafeFileHandle file = File.OpenHandle(path, share: FileShare.ReadWrite);
+        long fileBytes = RandomAccess.GetLength(file);
+        for (long offset = 0; offset < fileBytes; )
+        {
+            byte[]? body = ReadBody(file, isWantedGeneration, offset, fileBytes);
+            if (body is not null)
+            {
+                yield return body;
+            }
+            else if (!skipsDamage)
+            {
+                break;
+            }
+
+            offset += Padded(HeaderBytes + (body?.Length ?? 0L));
+        }
+    }
+
+    private static byte[]? ReadBody(
+        SafeFileHandle file,
+        Func<long, bool> isWantedGeneration,
+        long offset,
+        long fileBytes
+    )
     {
         Span<byte> header = stackalloc byte[HeaderBytes];
         if (RandomAccess.Read(file, header, offset) < HeaderBytes)
@@ -188,7 +220,9 @@ internal sealed class RedoLog(string folder, long records) : IDisposable
         }
 
         var reader = new RowReader(header);
-        if (reader.Long() != generation || reader.Int() is not (> 0 and var length) || length > fileBytes - offset)
+        long generation = reader.Long();
+        int length = reader.Int();
+        if (!isWantedGeneration(generation) || length <= 0 || length > fileBytes - offset)
         {
             return null;
         }

@@ -23,18 +23,18 @@ internal sealed record RedoneState(StoreState Stored, AppliedMark Applied, long 
             Digest = Applied.Digest,
         };
 
-    /// <summary>Adds the bodies of records to RocksDB's state.</summary>
+    /// <summary>Adds records to RocksDB's state.</summary>
     /// <param name="stored">RocksDB's state, with its pending batches.</param>
     /// <param name="records">The number of records that this state includes.</param>
-    /// <param name="bodies">The bodies, in order.</param>
+    /// <param name="later">The later records, in order.</param>
     /// <param name="lastApply">The mark from the watermark, which also knows the apply after the last record.</param>
-    public static RedoneState Of(StoreState stored, long records, IEnumerable<byte[]> bodies, AppliedMark lastApply)
+    public static RedoneState Of(StoreState stored, long records, IEnumerable<RedoRecord> later, AppliedMark lastApply)
     {
-        ImmutableList<Batch>.Builder batches = stored.Pending.ToBuilder();
+        List<Batch> batches = [];
         List<AppliedMark> marks = [lastApply];
         LogPosition end = stored.Last;
         bool hasGap = false;
-        foreach (RedoRecord record in bodies.Select(RedoRecord.Read))
+        foreach (RedoRecord record in later)
         {
             hasGap |= record.Number != records || record.Batch?.Before != end && record.Batch is not null;
             records = record.Number + 1;
@@ -46,17 +46,34 @@ internal sealed record RedoneState(StoreState Stored, AppliedMark Applied, long 
             }
         }
 
+        if (!hasGap)
+        {
+            return OfWholeLog(stored, records, batches, marks);
+        }
+
         // Pending batches must follow each other, so a store with a gap has none.
-        HashSet<LogPosition> ends = [.. batches.Select(static batch => batch.Last)];
-        AppliedMark applied = hasGap
-            ? marks[^1] with
-            {
-                Position = end,
-            }
-            : marks
-                .Where(mark => ends.Contains(mark.Position))
-                .Append(AppliedMark.Of(stored))
-                .MaxBy(static mark => mark.Position);
-        return new RedoneState(stored with { Pending = batches.ToImmutable() }, applied, records, hasGap);
+        StoreState withBatches = stored with { Pending = stored.Pending.AddRange(batches) };
+        return new RedoneState(withBatches, marks[^1] with { Position = end }, records, HasGap: true);
+    }
+
+    /// <summary>Adds the batches that follow RocksDB's state without a gap.</summary>
+    /// <param name="stored">RocksDB's state, with its pending batches.</param>
+    /// <param name="records">The number of records that the store has had.</param>
+    /// <param name="batches">The batches, in order.</param>
+    /// <param name="marks">The applies that are known.</param>
+    public static RedoneState OfWholeLog(
+        StoreState stored,
+        long records,
+        IEnumerable<Batch> batches,
+        IEnumerable<AppliedMark> marks
+    )
+    {
+        ImmutableList<Batch> pending = stored.Pending.AddRange(batches);
+        HashSet<LogPosition> ends = [.. pending.Select(static batch => batch.Last)];
+        AppliedMark applied = marks
+            .Where(mark => ends.Contains(mark.Position))
+            .Append(AppliedMark.Of(stored))
+            .MaxBy(static mark => mark.Position);
+        return new RedoneState(stored with { Pending = pending }, applied, records, HasGap: false);
     }
 }

@@ -19,19 +19,23 @@ internal sealed class DamagedStore : IDisposable
 {
     private readonly RocksDbHandle _db;
     private readonly Lazy<ILookup<string, LoggedEntry>> _pendingEntriesByKey;
+    private readonly Lazy<ILookup<LogPosition, Batch>> _batchesByLast;
+    private SalvagedLog? _log; // null if the state cannot be read
+    private bool _isStoredStateLast; // true if RocksDB has the state and the pending batches of the last fold
 
     private DamagedStore(RocksDbHandle db, string path, DurableWatermark watermark)
     {
         _db = db;
-        State = ReadState(path, watermark);
+        ReadState(path, watermark);
         _pendingEntriesByKey = new Lazy<ILookup<string, LoggedEntry>>(IndexPendingEntries);
+        _batchesByLast = new Lazy<ILookup<LogPosition, Batch>>(() => IndexBatches(path, watermark));
     }
 
     /// <summary>The store's id; empty if it cannot be read.</summary>
     public Guid Id { get; private set; }
 
     /// <summary>The store's <see cref="RedoneState.Last"/> state, as far as it can be read.</summary>
-    public StoreState State { get; }
+    public StoreState State { get; private set; } = StoreState.Empty;
 
     /// <summary>
     /// Batches that the store has applied, but whose rows are still in the column family of pending batches. This
@@ -47,7 +51,7 @@ internal sealed class DamagedStore : IDisposable
     /// True if the state could be read, both logs are complete, and the pending batches reach the
     /// recorded end of the replicated log.
     /// </summary>
-    public bool IsLogIntact { get; private set; }
+    public bool IsLogIntact => _isStoredStateLast && _log!.IsWhole;
 
     /// <summary>Opens a damaged store.</summary>
     /// <param name="path">The store's folder, which must not be in use.</param>
@@ -74,6 +78,21 @@ internal sealed class DamagedStore : IDisposable
 
         return new DamagedStore(db, path, watermark);
     }
+
+    /// <summary>Fetches the batches that the redo log has lost. Call it before any read.</summary>
+    public async Task FillLogAsync(IRepairSource source, CancellationToken cancellationToken)
+    {
+        if (_isStoredStateLast)
+        {
+            await _log!.FillGapsAsync(source, cancellationToken);
+            Adopt(_log.Redone);
+        }
+    }
+
+    /// <summary>
+    /// Returns the batch that ends at a position; null if the store no longer has it, or cannot read it.
+    /// </summary>
+    public Batch? ReadBatch(LogPosition last) => _batchesByLast.Value[last].FirstOrDefault();
 
     public ReadableRows Rows(ColumnFamily family) => new(_db, family);
 
@@ -160,6 +179,20 @@ internal sealed class DamagedStore : IDisposable
         return batches.SelectMany(static batch => batch.Entries).ToLookup(static entry => entry.Key);
     }
 
+    // RocksDB's position in the redo log may be lost, so this reads the records of all generations.
+    private ILookup<LogPosition, Batch> IndexBatches(string path, DurableWatermark watermark)
+    {
+        IEnumerable<byte[]> bodies = watermark.Opening == 0 ? [] : RedoLog.SalvageOpening(path, watermark.Opening);
+        IEnumerable<Batch> logged = bodies.Select(static body => RedoRecord.Read(body).Batch).OfType<Batch>();
+        return RedoneBatches.Concat(State.Pending).Concat(logged).ToLookup(static batch => batch.Last);
+    }
+
+    private void Adopt(RedoneState redone)
+    {
+        State = redone.Last;
+        RedoneBatches = redone.AppliedBatches;
+    }
+
     // Returns null if the row of the value is missing, or belongs to another version.
     private Entry? ReadWithValue(ReadOnlySpan<byte> key, EntryHeader header)
     {
@@ -173,7 +206,7 @@ internal sealed class DamagedStore : IDisposable
         return value is null ? null : EntryRows.ToEntry(header, value);
     }
 
-    private StoreState ReadState(string path, DurableWatermark watermark)
+    private void ReadState(string path, DurableWatermark watermark)
     {
         try
         {
@@ -202,23 +235,19 @@ internal sealed class DamagedStore : IDisposable
 
             AppliedBatches = applied;
             state = state with { Pending = pending.ToImmutable() };
-            RedoPosition start = MetaRows.ReadRedo(_db);
-            (long readable, long synced) = RedoLog.Count(path, start, watermark);
-            IEnumerable<byte[]> records = readable < synced ? RedoLog.Salvage(path, start) : RedoLog.Read(path, start);
-            RedoneState redone = RedoneState.Of(state, start.Records, records, watermark.Applied);
-            RedoneBatches = redone.AppliedBatches;
-            IsLogIntact =
+            var log = new SalvagedLog(path, state, MetaRows.ReadRedo(_db), watermark);
+            _isStoredStateLast =
                 _db.Sequence >= watermark.Sequence
-                && readable >= synced
-                && !redone.HasGap
+                && StoreOpening.FindWatermarkFault(_db, path, watermark) is null
                 && Id != Guid.Empty
                 && _db.Get(ColumnFamily.Meta, MetaRows.Summary) is { } summary
                 && MetaRows.ReadLogEnd(summary) == state.Last;
-            return redone.Last;
+            _log = log;
+            Adopt(log.Redone);
         }
         catch (Exception e) when (RowFormat.IsDamage(e))
         {
-            return StoreState.Empty;
+            State = StoreState.Empty;
         }
     }
 }

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
@@ -97,16 +98,10 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
     public void Delete(QuarantinedStore store) => _ = Task.Run(() => DeleteOrLog(store));
 
     /// <inheritdoc/>
-    public async ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted)
-    {
-        IReadOnlyList<QuarantinedStore> stores = All;
-        if (stores.Count == 0)
-        {
-            return null;
-        }
+    public ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted) => FindAsync(store => store.Read(wanted));
 
-        return await RunReadAsync(() => _readers.Read(stores.Select(PathOf), wanted));
-    }
+    /// <inheritdoc/>
+    public ValueTask<Batch?> ReadBatchAsync(LogPosition last) => FindAsync(store => store.ReadBatch(last));
 
     /// <inheritdoc/>
     public async ValueTask<KeyVersion[]> ReadIndexAsync(long after)
@@ -224,6 +219,18 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
         // and the repair runs again.
         UpdateDescription(damaged with { Repair = attempt });
         return (attempt, replacesStore);
+    }
+
+    private async ValueTask<T?> FindAsync<T>(Func<DamagedStore, T?> read)
+        where T : class
+    {
+        IReadOnlyList<QuarantinedStore> stores = All;
+        if (stores.Count == 0)
+        {
+            return null;
+        }
+
+        return await RunReadAsync(() => _readers.Find(stores.Select(PathOf), read));
     }
 
     private async Task<T> RunReadAsync<T>(Func<T> read)

@@ -6,7 +6,7 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage.Repair;
 
 /// <summary>
-/// Reads versions from quarantined stores. Opens a store at its first read, and closes all stores after
+/// Reads versions and batches from quarantined stores. Opens a store at its first read, and closes all stores after
 /// <see cref="IdleLimit"/> without reads. Thread-safe.
 /// </summary>
 internal sealed class QuarantineReaders : IDisposable
@@ -35,19 +35,19 @@ internal sealed class QuarantineReaders : IDisposable
     }
 
     /// <summary>
-    /// Returns the wanted version of a key from the first store that has that version, or <see langword="null"/>.
+    /// Returns the first result of a read that is not null, such as an entry, or <see langword="null"/>.
     /// </summary>
-    public Entry? Read(IEnumerable<string> folders, KeyVersion wanted)
+    public T? Find<T>(IEnumerable<string> folders, Func<DamagedStore, T?> read)
+        where T : class
     {
         lock (_lock)
         {
             _idleTimer.Change(IdleLimit, Timeout.InfiniteTimeSpan);
             foreach (string folder in folders)
             {
-                Entry? entry = GetOrOpen(folder)?.Read(wanted);
-                if (entry is not null)
+                if (GetOrOpen(folder) is { } store && read(store) is { } found)
                 {
-                    return entry;
+                    return found;
                 }
             }
 
@@ -78,7 +78,7 @@ internal sealed class QuarantineReaders : IDisposable
     }
 
     /// <summary>
-    /// Closes all stores that <see cref="Read"/> and <see cref="ReadIndex"/> have opened. Later reads open them again.
+    /// Closes all stores that <see cref="Find"/> and <see cref="ReadIndex"/> have opened. Later reads open them again.
     /// </summary>
     public void Close()
     {

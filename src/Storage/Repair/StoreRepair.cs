@@ -21,7 +21,7 @@ internal static class StoreRepair
     /// <param name="options">
     /// The options of the new store. Any earlier attempt in the store's folder is deleted.
     /// </param>
-    /// <param name="source">Supplies the versions that the damaged store lacks.</param>
+    /// <param name="source">Supplies the versions and batches that the damaged store lacks.</param>
     /// <param name="onMissing">Receives the versions that no node has.</param>
     /// <param name="cancellationToken">Stops the repair.</param>
     /// <exception cref="StoreOpenException">Nothing can be read, or the new store cannot be written.</exception>
@@ -37,6 +37,7 @@ internal static class StoreRepair
         try
         {
             using DamagedStore damaged = open();
+            await damaged.FillLogAsync(source, cancellationToken);
             using DataDirectory directory = DataDirectory.Acquire(options.Path);
             directory.Clear();
             using var builder = new StoreBuilder(options, directory);

@@ -13,11 +13,13 @@ namespace Diststore.Storage.Rows;
 internal static class MetaRows
 {
     /// <summary>Increase this if the layout of any row changes. Older releases then refuse the store.</summary>
-    public const int Format = 11;
+    public const int Format = 12;
 
     /// <summary>
     /// The oldest format that opens. Format 9 lacks the witness at the end of the view's row, and its file. Formats 9 and
     /// 10 lack the rows that <see cref="Read"/> finds missing, the witness's last flag, patches, and the redo log.
+    /// Formats 9 to 11 lack the id of the opening, and have a shorter watermark and a shorter header in the witness's
+    /// log.
     /// </summary>
     public const int OldestFormat = 9;
 
@@ -47,6 +49,8 @@ internal static class MetaRows
     private static ReadOnlySpan<byte> Groups => "groups"u8;
 
     private static ReadOnlySpan<byte> Redo => "redo"u8;
+
+    private static ReadOnlySpan<byte> Opening => "opening"u8;
 
     /// <summary>Stores a row under its key, <paramref name="name"/>.</summary>
     public delegate void Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row);
@@ -113,6 +117,13 @@ internal static class MetaRows
         var reader = new RowReader(row);
         return new RedoPosition(reader.Long(), reader.Long());
     }
+
+    /// <summary>Writes the id of the opening that writes the other rows.</summary>
+    public static void WriteOpening(Put put, long opening) => put(Opening, new RowWriter().Long(opening).Written);
+
+    /// <summary>Reads that id; 0 if the store has none.</summary>
+    public static long ReadOpening(RocksDbHandle db) =>
+        db.Get(ColumnFamily.Meta, Opening) is { } row ? new RowReader(row).Long() : 0;
 
     public static RowWriter WriteEpochs(RowWriter row, EpochHistory epochs)
     {

@@ -73,7 +73,7 @@ internal sealed class StoreWriter(
             ApplyToTable(State.ApplyThrough(State.Pending[0].Last));
             watermark.RecordApplied(AppliedMark.Of(State));
             disk.OnChanged();
-            disk.FoldIfDue();
+            disk.FoldIfDue(appliesMore: i < count - 1);
         }
 
         return State;

@@ -73,6 +73,7 @@ internal sealed class TableFolding(
         // to that file would defeat a repair.
         MetaRows.Write(rows.PutMeta, options.ClusterId, opened.Id, state);
         MetaRows.WriteRedo(rows.PutMeta, position);
+        MetaRows.WriteOpening(rows.PutMeta, opened.Opening);
         rows.Write();
         _storedPending = state.Pending;
         instruments.OnBatchWritten(rows.Bytes);

@@ -24,6 +24,9 @@ internal sealed class WriteBehind(
 {
     private const long MaxIdleLogBytes = 1 << 20; // of records without a batch
 
+    // The fold of so many tables still fits into RocksDB's log, see DiskBudget.LogBytes.
+    private const int MaxTablesPerApply = 4;
+
     /// <summary>The longest time for which RocksDB lacks a change, apart from the fold itself.</summary>
     public static readonly TimeSpan FoldPeriod = TimeSpan.FromSeconds(5);
 
@@ -80,7 +83,11 @@ internal sealed class WriteBehind(
     /// Begins a fold if the table or the log is full, or a change is old. It may have to wait for the last fold. So the
     /// memory is bounded, and a fold that hangs shows as a write that hangs.
     /// </summary>
-    public void FoldIfDue()
+    /// <param name="appliesMore">
+    /// True if further batches are applied at once. The table may then be larger, because they may replace its values.
+    /// Otherwise a few long values that are patched in turn would be written once for each patch.
+    /// </param>
+    public void FoldIfDue(bool appliesMore = false)
     {
         if (!_fold.IsCompleted && time.GetElapsedTime(_foldBeganAt) >= FoldPeriod)
         {
@@ -89,7 +96,8 @@ internal sealed class WriteBehind(
 
         bool isOld = _changedAt is { } changedAt && time.GetElapsedTime(changedAt) >= FoldPeriod;
         long maxLogBytes = _changedAt is null ? Math.Min(MaxIdleLogBytes, logBytes) : logBytes;
-        if (isOld || recent.Table.Bytes >= tableBytes || log.Bytes >= maxLogBytes)
+        long maxTableBytes = appliesMore ? MaxTablesPerApply * tableBytes : tableBytes;
+        if (isOld || recent.Table.Bytes >= maxTableBytes || log.Bytes >= maxLogBytes)
         {
             BeginFold();
         }
@@ -179,7 +187,7 @@ internal sealed class WriteBehind(
             long startedAt = time.GetTimestamp();
             log.Sync();
             instruments.OnWalFsynced(time.GetElapsedTime(startedAt));
-            watermark.RecordLogged(log.Records);
+            watermark.RecordLogged(log.Records, recent.State.Last);
         }
     }
 }

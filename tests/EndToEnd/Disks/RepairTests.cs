@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 
@@ -64,6 +65,68 @@ public sealed class RepairTests
             cluster.Tails,
             "no node has logged a repair"
         );
+    }
+
+    [Fact]
+    public async Task A_damaged_redo_log_of_the_primary_and_log_of_RocksDB_on_the_secondary_lose_nothing()
+    {
+        const string Quarantined = "quarantines its damaged store";
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
+        List<string> keys = [];
+        SiloProcess primary;
+        int rounds = 0;
+
+        // Right after a fold, the primary needs no record of its redo log.
+        do
+        {
+            Assert.True(rounds++ < 3, $"the damage is not found\n{cluster.Tails()}");
+            ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
+            primary = cluster[view.Primary!];
+            for (int i = 0; i < 40; i++)
+            {
+                keys.Add($"key-{keys.Count:0000}");
+                await primary.Http.PutUntilDoneAsync(keys[^1], "written", cluster.Tails);
+            }
+
+            Parallel.ForEach(cluster.Nodes, static node => node.Kill());
+            FlipInRedoLog(cluster.DataOf(primary), keys[^2]);
+            StoreFile.Harm(StoreFile.Logs(cluster.DataOf(cluster[view.Secondary!])).Last(), FileDamage.Flipped, 0.5);
+            await cluster.StartAgainAsync();
+
+            await Eventually.TrueAsync(
+                async () =>
+                    (await cluster[1].Http.ReadStrongAsync(keys[^2]).OrNothingAsync())?.Status == 200
+                        ? null
+                        : "no service",
+                Deadline,
+                cluster.Tails
+            );
+            foreach (string key in keys)
+            {
+                Answer answer = await HttpCalls.UntilKnownAsync(
+                    () => cluster[1].Http.ReadStrongAsync(key),
+                    cluster.Tails
+                );
+                Assert.Equal("written", answer.Text);
+            }
+        } while (!primary.HasLogged(Quarantined));
+
+        Assert.Equal(2, cluster.Nodes.Count(static node => node.HasLogged(Quarantined)));
+        await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
+    }
+
+    private static void FlipInRedoLog(string data, string key)
+    {
+        foreach (string log in Directory.GetFiles(data, "diststore.redo.?"))
+        {
+            byte[] bytes = File.ReadAllBytes(log);
+            if (bytes.IndexOf(Encoding.UTF8.GetBytes(key)) is >= 0 and var at)
+            {
+                bytes[at] ^= 1;
+                File.WriteAllBytes(log, bytes);
+            }
+        }
     }
 
     private static Task ForEachKeyAsync(Func<string, int, Task> action) =>

@@ -40,6 +40,7 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         using RocksDbHandle learner = RocksDbHandle.Open(learnerCopy.Path, blockCacheBytes: 1 << 20, isReadOnly: true);
         MetaRows.Write(AssertStored, clusterId: "", Guid.Empty, StoreState.Empty);
         MetaRows.WriteRedo(AssertStored, position: default);
+        MetaRows.WriteOpening(AssertStored, opening: 0);
 
         void AssertStored(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row) =>
             Assert.True(
@@ -232,22 +233,25 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         await AssertIntactAsync(store);
     }
 
-    /// <summary>An earlier release must refuse such a store afterwards, because it would ignore a witness.</summary>
+    /// <summary>An earlier release must refuse such a store afterwards, because it would misread parts of it.</summary>
     [Theory]
-    [InlineData(FrozenFiles.FirstCandidate)]
-    [InlineData(FrozenFiles.FirstRelease)]
-    public async Task A_store_of_format_9_gets_the_current_format_and_keeps_its_identity(string release)
+    [InlineData(FrozenFiles.FirstCandidate, 9)]
+    [InlineData(FrozenFiles.FirstRelease, 9)]
+    [InlineData(FrozenFiles.SecondRelease, 10)]
+    [InlineData(FrozenFiles.ThirdRelease, 11)]
+    public async Task An_older_store_gets_the_current_format_and_keeps_its_identity(string release, int format)
     {
         using TempDirectory copy = FrozenFiles.Copy("primary", release);
         byte[] before = ReadIdentityRow();
-        await using (RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time)))
+        for (int opening = 0; opening < 2; opening++)
         {
+            await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
             Assert.Equal(WitnessLogState.None, store.WitnessLog.State);
             await AssertIntactAsync(store);
         }
 
         byte[] after = ReadIdentityRow();
-        Assert.Equal((9, MetaRows.Format), (MetaRows.ReadFormat(before), MetaRows.ReadFormat(after)));
+        Assert.Equal((format, MetaRows.Format), (MetaRows.ReadFormat(before), MetaRows.ReadFormat(after)));
         Assert.Equal(MetaRows.ReadIdentity(before), MetaRows.ReadIdentity(after));
 
         byte[] ReadIdentityRow()

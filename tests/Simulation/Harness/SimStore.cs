@@ -210,6 +210,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public ValueTask<KeyVersion[]> ReadIndexAsync(long after) => new([]); // the simulated disks have no holes
 
+    public ValueTask<Batch?> ReadBatchAsync(LogPosition last) => new((Batch?)null);
+
     public Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(
         QuarantinedStore damaged,
         IRepairSource source,

@@ -115,9 +115,55 @@ public sealed class RedoDamageTests : IAsyncLifetime
     {
         using TestFolder killed = _running.CopyAsKilled();
         Array.ForEach(Directory.GetFiles(killed.Options.Path, RedoLog.FilePattern), File.Delete);
-        File.Delete(Path.Combine(killed.Options.Path, WatermarkFile.Name));
+        File.Delete(WatermarkOf(killed));
 
         await AssertRefusedAsync(killed, repairs: true);
+    }
+
+    [Theory]
+    [InlineData(null)]
+    [InlineData(0)]
+    [InlineData(80)] // the length in the formats before the redo log
+    public async Task A_store_whose_watermark_is_missing_or_cut_is_refused(int? length)
+    {
+        using TestFolder killed = CopyWithoutLastRecords();
+        byte[] bytes = await File.ReadAllBytesAsync(WatermarkOf(killed));
+
+        File.Delete(WatermarkOf(killed));
+        if (length is { } kept)
+        {
+            await File.WriteAllBytesAsync(WatermarkOf(killed), bytes[..kept]);
+        }
+
+        await AssertRefusedAsync(killed, repairs: true, StoreOpenProblem.Corrupt);
+    }
+
+    [Fact]
+    public void No_flipped_byte_in_the_watermark_hides_a_cut_log()
+    {
+        using TestFolder killed = CopyWithoutLastRecords();
+        for (long at = 1; at < new FileInfo(WatermarkOf(killed)).Length; at += sizeof(long))
+        {
+            OpeningTests.Flip(WatermarkOf(killed), at);
+
+            Assert.True(Assert.Throws<StoreOpenException>(killed.Open).IsDamaged);
+
+            OpeningTests.Flip(WatermarkOf(killed), at);
+        }
+    }
+
+    /// <summary>This is how the runbook salvages a damaged store.</summary>
+    [Fact]
+    public async Task A_new_cluster_begins_with_a_cut_log_only_if_the_watermark_is_deleted()
+    {
+        using TestFolder killed = CopyWithoutLastRecords();
+        Assert.Throws<StoreOpenException>(() => RocksStore.StartNewCluster(killed.Options));
+
+        File.Delete(WatermarkOf(killed));
+        Assert.True(RocksStore.StartNewCluster(killed.Options).IsSalvaged);
+
+        await using RocksStore store = killed.Open();
+        Assert.Equal(_versions.Last(static entry => entry.Key == "new"), await store.ReadAsync("new"));
     }
 
     /// <summary>After a power cut the watermark is old, because it is not synced.</summary>
@@ -127,7 +173,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
     public async Task Later_records_show_a_damaged_one_without_the_watermark(int file)
     {
         using TestFolder killed = _running.CopyAsKilled();
-        await File.WriteAllBytesAsync(Path.Combine(killed.Options.Path, WatermarkFile.Name), []);
+        await File.WriteAllBytesAsync(WatermarkOf(killed), []);
 
         OpeningTests.Flip(LogOf(killed, file), BlockBytes + 100);
 
@@ -139,7 +185,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
     {
         using TestFolder killed = _running.CopyAsKilled();
         await killed.Open().DisposeAsync();
-        using (var log = new RedoLog(killed.Options.Path, records: 1 + (2 * RecordsPerFile)))
+        using (var log = new RedoLog(killed.Options.Path, records: 1 + (2 * RecordsPerFile), RedoLog.DrawOpening()))
         {
             RedoPosition start = log.BeginGeneration();
             Array.ForEach(Directory.GetFiles(killed.Options.Path, RedoLog.FilePattern), File.Delete);
@@ -239,6 +285,17 @@ public sealed class RedoDamageTests : IAsyncLifetime
     private static string LogOf(TestFolder folder, int file) =>
         Path.Combine(folder.Options.Path, RedoLog.FilePattern.Replace("?", $"{file}", StringComparison.Ordinal));
 
+    private static string WatermarkOf(TestFolder folder) => Path.Combine(folder.Options.Path, WatermarkFile.Name);
+
+    private TestFolder CopyWithoutLastRecords()
+    {
+        TestFolder killed = _running.CopyAsKilled();
+        string newest = LogOf(killed, File.ReadAllBytes(LogOf(killed, 0)).IndexOf("later:600"u8) >= 0 ? 0 : 1);
+        using FileStream file = File.OpenWrite(newest);
+        file.SetLength(BlockBytes);
+        return killed;
+    }
+
     private Batch Next(params string[] keys)
     {
         Batch batch = _log.Next(keys);
@@ -254,13 +311,17 @@ public sealed class RedoDamageTests : IAsyncLifetime
         return killed;
     }
 
-    private async Task AssertRefusedAsync(TestFolder killed, bool repairs)
+    private async Task AssertRefusedAsync(
+        TestFolder killed,
+        bool repairs,
+        StoreOpenProblem problem = StoreOpenProblem.Truncated
+    )
     {
         IReadOnlyList<string> before = killed.Snapshot();
 
         StoreOpenException refusal = Assert.Throws<StoreOpenException>(killed.Open);
 
-        Assert.Equal(StoreOpenProblem.Truncated, refusal.Problem);
+        Assert.Equal(problem, refusal.Problem);
         Assert.Equal(before, killed.Snapshot());
         if (repairs)
         {
@@ -310,5 +371,7 @@ public sealed class RedoDamageTests : IAsyncLifetime
             Task.FromResult<IReadOnlyList<Entry?>>([.. wanted.Select(one => entries.FirstOrDefault(one.Matches))]);
 
         public Task<KeyVersion[]> ReadIndexAsync(string node, long after) => Task.FromResult<KeyVersion[]>([]);
+
+        public Task<Batch?> ReadBatchAsync(LogPosition last) => Task.FromResult<Batch?>(null);
     }
 }

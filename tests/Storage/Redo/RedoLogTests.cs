@@ -15,7 +15,7 @@ public sealed class RedoLogTests : IDisposable
     [Fact]
     public void Each_record_has_blocks_of_its_own()
     {
-        using var log = new RedoLog(_folder.Path, records: 0);
+        using var log = new RedoLog(_folder.Path, records: 0, RedoLog.DrawOpening());
 
         Append(log, "short");
         Append(log, "long:5000");
@@ -27,7 +27,7 @@ public sealed class RedoLogTests : IDisposable
     public void A_record_of_an_earlier_opening_does_not_return_from_behind_a_torn_one()
     {
         RedoPosition first;
-        using (var log = new RedoLog(_folder.Path, records: 0))
+        using (var log = new RedoLog(_folder.Path, records: 0, RedoLog.DrawOpening()))
         {
             first = log.BeginGeneration();
             Append(log, "torn");
@@ -38,7 +38,7 @@ public sealed class RedoLogTests : IDisposable
         Assert.Empty(KeysFrom(first));
 
         // The new record has the number and the place of the torn one.
-        using var next = new RedoLog(_folder.Path, records: 0);
+        using var next = new RedoLog(_folder.Path, records: 0, RedoLog.DrawOpening());
         RedoPosition start = next.BeginGeneration();
         start = (start.Generation - first.Generation) % 2 == 0 ? start : next.BeginGeneration();
         Append(next, "new");
@@ -49,7 +49,7 @@ public sealed class RedoLogTests : IDisposable
     [Fact]
     public void The_log_continues_in_the_other_file_and_ends_before_the_records_of_older_generations()
     {
-        using var log = new RedoLog(_folder.Path, records: 0);
+        using var log = new RedoLog(_folder.Path, records: 0, RedoLog.DrawOpening());
         log.BeginGeneration();
         Array.ForEach(["old", "old", "old"], key => Append(log, key));
         RedoPosition start = log.BeginGeneration();

@@ -182,7 +182,7 @@ public sealed class QuarantineTests : IDisposable
 
         await using RocksStore empty = _folder.Open();
         QuarantinedStore damaged = Assert.Single(Quarantined.All);
-        (RepairAttempt attempt, _) = await empty.Quarantine.RepairAsync(damaged, new NoNodes(), default);
+        (RepairAttempt attempt, _) = await empty.Quarantine.RepairAsync(damaged, new OtherMaster(store: null), default);
 
         string[] named = ["\"(page 0/1f of the collection with tree=1.a.1)\""];
         Assert.Equal((false, 1), (attempt.IsComplete, attempt.Missing));
@@ -197,15 +197,5 @@ public sealed class QuarantineTests : IDisposable
         store.Quarantine.MarkForQuarantine(QuarantineReason.LostWrites, "a reason");
         Assert.True(store.IsMarkedForQuarantine);
         return (store.Id, store.State);
-    }
-
-    private sealed class NoNodes : IRepairSource
-    {
-        public IReadOnlyList<string> Nodes => [];
-
-        public Task<IReadOnlyList<Entry?>> ReadVersionsAsync(IReadOnlyList<KeyVersion> wanted) =>
-            Task.FromResult<IReadOnlyList<Entry?>>(new Entry?[wanted.Count]);
-
-        public Task<KeyVersion[]> ReadIndexAsync(string node, long after) => throw new NotSupportedException();
     }
 }

@@ -362,17 +362,4 @@ public sealed class RepairTests : IDisposable
         Assert.NotEmpty(tables);
         return tables;
     }
-
-    private sealed class OtherMaster(DamagedStore store) : IRepairSource
-    {
-        private const int MaxRows = 100; // at once
-
-        public IReadOnlyList<string> Nodes => ["b"];
-
-        public Task<IReadOnlyList<Entry?>> ReadVersionsAsync(IReadOnlyList<KeyVersion> wanted) =>
-            Task.FromResult<IReadOnlyList<Entry?>>([.. wanted.Take(MaxRows).Select(store.Read)]);
-
-        public Task<KeyVersion[]> ReadIndexAsync(string node, long after) =>
-            Task.FromResult<KeyVersion[]>([.. store.ReadIndex(after).Take(MaxRows)]);
-    }
 }

@@ -65,6 +65,38 @@ public sealed class WriteBehindTests : IDisposable
         }
     }
 
+    /// <summary>A former master applies a page of the witness's log in this way.</summary>
+    [Fact]
+    public async Task Batches_that_are_applied_together_store_only_the_last_version_of_each_key()
+    {
+        const int Keys = 10;
+        const int ValueBytes = TableBytes / 8;
+        await using RocksStore store = RocksStore.Open(Options with { TableBytes = TableBytes });
+        await store.WriteAsync(_log.Next(Enumerable.Range(0, Keys).Select(static i => $"{i}:{ValueBytes}")));
+        await AppendAsync(store, Enumerable.Range(0, 200).Select(static i => $"{i % Keys}:{ValueBytes}"));
+        await store.FoldAsync();
+        long before = _counts.Bytes;
+
+        await store.ApplyAsync(_log.Last);
+        await store.FoldAsync();
+
+        Assert.InRange(_counts.Bytes - before, Keys * ValueBytes, (Keys + 1) * ValueBytes);
+        Assert.Equal(_log.Entries, await PatchingLog.ReadAllAsync(store));
+    }
+
+    [Fact]
+    public async Task Batches_that_are_applied_together_fill_no_more_than_four_tables()
+    {
+        await using RocksStore store = RocksStore.Open(Options with { TableBytes = TableBytes });
+        await AppendAsync(store, Enumerable.Range(0, 12).Select(static i => $"{i}:{TableBytes}"));
+        int before = _gate.Folds;
+
+        await store.ApplyAsync(_log.Last);
+        await store.FoldAsync();
+
+        Assert.Equal(before + 3, _gate.Folds);
+    }
+
     [Fact]
     public async Task A_new_expiry_of_a_long_value_logs_one_block()
     {
@@ -308,4 +340,8 @@ public sealed class WriteBehindTests : IDisposable
 
     private static MasterView ViewOf(RocksStore store) =>
         new(1, Guid.NewGuid(), new MasterId("a", store.Id, Guid.NewGuid()), null, false);
+
+    // Appends one batch for each key.
+    private Task AppendAsync(RocksStore store, IEnumerable<string> keys) =>
+        Task.WhenAll(keys.Select(key => store.AppendAsync(1, _log.Next(key)).AsTask()));
 }

@@ -41,6 +41,9 @@ internal sealed class PeerHandler(
     public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) =>
         context.InvokeAsync(() => versions.ReadQuarantinedIndexAsync(after));
 
+    public Task<Reply<Batch>> ReadQuarantinedBatchAsync(QuarantinedBatchRead request) =>
+        context.InvokeAsync(() => versions.ReadQuarantinedBatchAsync(request));
+
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) =>
         context.InvokeAsync(() =>
             request.IsForWitness

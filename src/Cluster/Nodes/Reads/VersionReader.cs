@@ -1,7 +1,9 @@
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Context;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 
 namespace Diststore.Cluster.Nodes.Reads;
@@ -41,6 +43,17 @@ internal sealed class VersionReader(NodeContext context, LocalCache cache)
     /// </summary>
     public async Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) =>
         await context.Quarantine.ReadIndexAsync(after);
+
+    /// <inheritdoc cref="IPeer.ReadQuarantinedBatchAsync"/>
+    public async Task<Reply<Batch>> ReadQuarantinedBatchAsync(QuarantinedBatchRead request)
+    {
+        if (await context.Quarantine.ReadBatchAsync(request.Last) is { } batch)
+        {
+            return batch;
+        }
+
+        return new Refusal(RefusalCode.Gone, $"no quarantined store has the batch {request.Last}");
+    }
 
     private async Task<Entry?> FindAsync(KeyVersion wanted)
     {

@@ -1,5 +1,6 @@
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.Reads;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -7,8 +8,8 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Cluster.Nodes.Repair;
 
 /// <summary>
-/// Asks this node and the others for the entries that a damaged store lacks. The constructor must run on the node's
-/// scheduler. The methods switch to that scheduler, so any thread may call them.
+/// Asks this node and the others for the entries and batches that a damaged store lacks. The constructor must run on
+/// the node's scheduler. The methods switch to that scheduler, so any thread may call them.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="versions">Finds entries on this node.</param>
@@ -38,13 +39,41 @@ internal sealed class RepairSource(
     public Task<KeyVersion[]> ReadIndexAsync(string node, long after) =>
         _onScheduler.StartNew(() => ReadIndexOnSchedulerAsync(node, after)).Unwrap();
 
+    public Task<Batch?> ReadBatchAsync(LogPosition last) =>
+        _onScheduler.StartNew(() => SearchBatchAsync(new QuarantinedBatchRead(last))).Unwrap();
+
     private Task<KeyVersion[]> ReadIndexOnSchedulerAsync(string node, long after) =>
         node == context.Name
             ? versions.ReadQuarantinedIndexAsync(after)
-            : AskAsync(node, peer => peer.ReadQuarantinedIndexAsync(after));
+            : AskAsync(node, calls => calls.Peer.ReadQuarantinedIndexAsync(after));
 
     private Task<Entry?[]> ReadVersionsAtAsync(string node, KeyVersion[] wanted) =>
-        node == context.Name ? versions.ReadAsync(wanted) : AskAsync(node, peer => peer.ReadVersionsAsync(wanted));
+        node == context.Name
+            ? versions.ReadAsync(wanted)
+            : AskAsync(node, calls => calls.Peer.ReadVersionsAsync(wanted));
+
+    private Task<Reply<Batch>> ReadBatchAtAsync(string node, QuarantinedBatchRead request) =>
+        node == context.Name
+            ? versions.ReadQuarantinedBatchAsync(request)
+            : AskAsync(
+                node,
+                calls => context.Transport.CallInChunksAsync<Reply<Batch>>(calls, request),
+                CallTimeouts.LargeCommand
+            );
+
+    private async Task<Batch?> SearchBatchAsync(QuarantinedBatchRead request)
+    {
+        foreach (string node in nodes)
+        {
+            Reply<Batch> reply = await ReadBatchAtAsync(node, request);
+            if (!reply.IsRefused)
+            {
+                return reply.Value;
+            }
+        }
+
+        return null;
+    }
 
     // Asks one node after the other for the versions that are still missing. A null in the result means that no node
     // has the version. A reply has a size limit, so a node may answer only the first few versions. The result then ends
@@ -79,13 +108,13 @@ internal sealed class RepairSource(
 
     // Retries until the called node answers or leaves the cluster. It may have to open a damaged store first, which can
     // take long.
-    private async Task<T> AskAsync<T>(string node, Func<IPeer, Task<T>> call)
+    private async Task<T> AskAsync<T>(string node, Func<PeerCalls, Task<T>> call, TimeSpan? timeout = null)
         where T : class
     {
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            if (await context.CallAsync(node, api => call(api.Peer)) is { } answer)
+            if (await context.CallAsync(node, call, timeout) is { } answer)
             {
                 return answer;
             }

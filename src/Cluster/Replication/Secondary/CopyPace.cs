@@ -18,12 +18,12 @@ internal sealed class CopyPace(IWitnessLog log, TimeProvider time, Func<TimeSpan
     private static readonly TimeSpan MaxRest = TimeSpan.FromMilliseconds(250);
 
     private long _pageBeganAt = time.GetTimestamp();
-    private long _logBytes = log.State.Bytes;
+    private long _logBytes = log.State.RestoredBytes;
 
     /// <summary>Called before each page. Rests if writes have arrived during the last one.</summary>
     public async ValueTask YieldToWritesAsync()
     {
-        long logBytes = log.State.Bytes;
+        long logBytes = log.State.RestoredBytes;
         if (logBytes > _logBytes && logBytes < MaxLogBytes)
         {
             TimeSpan rest = RestPerWork * time.GetElapsedTime(_pageBeganAt);
@@ -31,6 +31,6 @@ internal sealed class CopyPace(IWitnessLog log, TimeProvider time, Func<TimeSpan
         }
 
         _pageBeganAt = time.GetTimestamp();
-        _logBytes = log.State.Bytes;
+        _logBytes = log.State.RestoredBytes;
     }
 }

@@ -76,7 +76,7 @@ internal sealed class WitnessHandler(NodeContext context, ViewTracker views, Rea
         }
 
         LogPosition persisted = request.Batch?.Last ?? request.Commit;
-        bool isLow = context.IsDiskLow || (Log.State.Id == logId && Log.State.Bytes >= IWitnessLog.MaxBytes);
+        bool isLow = context.IsDiskLow || (Log.State.Id == logId && Log.State.IsFull);
         DiskSpace space = isLow ? DiskSpace.Low : DiskSpace.Enough;
         return _failedLogId == logId
             ? new ReplicateReply(Persisted: null)

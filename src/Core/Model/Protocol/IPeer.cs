@@ -48,4 +48,11 @@ public interface IPeer
     /// </summary>
     [Alias("ReadQuarantinedIndex"), ResponseTimeout(CallTimeouts.Limit)]
     Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after);
+
+    /// <summary>
+    /// Returns a batch of this node's quarantined stores, see <see cref="IQuarantine.ReadBatchAsync"/>. A missing batch
+    /// is <see cref="RefusalCode.Gone"/>.
+    /// </summary>
+    [Alias("ReadQuarantinedBatch"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<Reply<Batch>> ReadQuarantinedBatchAsync(QuarantinedBatchRead request);
 }

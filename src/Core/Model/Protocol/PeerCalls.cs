@@ -24,6 +24,7 @@ public sealed record PeerCalls(
             ForwardedWrite write => await Primary.WriteAsync(write),
             CommandRequest query => await Primary.QueryAsync(query),
             WitnessRead read => await Replica.ReadWitnessLogAsync(read),
+            QuarantinedBatchRead read => await Peer.ReadQuarantinedBatchAsync(read),
             _ => await Replica.ReplicateAsync((ReplicateRequest)request),
         };
 }

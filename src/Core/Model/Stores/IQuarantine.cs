@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Model.Stores;
 
@@ -29,6 +30,12 @@ public interface IQuarantine
     /// quarantined store has a readable entry of that version.
     /// </summary>
     ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted);
+
+    /// <summary>
+    /// Returns the batch that ends at a position from the log of a quarantined store; <see langword="null"/> if none
+    /// has it. A store keeps only the batches of its last seconds.
+    /// </summary>
+    ValueTask<Batch?> ReadBatchAsync(LogPosition last);
 
     /// <summary>
     /// Returns the rows after the sequence <paramref name="after"/> in the change indexes of the quarantined stores, in
@@ -73,6 +80,12 @@ public interface IRepairSource
     /// damaged store's log has a gap. The damaged store alone then does not show which versions are missing.
     /// </summary>
     Task<KeyVersion[]> ReadIndexAsync(string node, long after);
+
+    /// <summary>
+    /// Calls <see cref="IQuarantine.ReadBatchAsync"/> on the nodes until one has the batch. A repair needs it if the
+    /// damaged store's redo log has lost a record.
+    /// </summary>
+    Task<Batch?> ReadBatchAsync(LogPosition last);
 }
 
 /// <summary>Stops a node whose store has to be quarantined. The node can start again with an empty one.</summary>

@@ -13,7 +13,10 @@ namespace Diststore.Core.Model.Stores;
 /// </summary>
 public interface IWitnessLog
 {
-    /// <summary>The size at which the primary sends no further batch. It limits the time of a recovery.</summary>
+    /// <summary>
+    /// The <see cref="WitnessLogState.RestoredBytes"/> at which the primary sends no further batch. It limits the file,
+    /// and the time of a recovery.
+    /// </summary>
     const long MaxBytes = 4L << 30;
 
     /// <summary>The state after the last completed operation. Thread-safe.</summary>
@@ -40,7 +43,17 @@ public interface IWitnessLog
 /// <param name="Bytes">The size of its batches on disk.</param>
 /// <param name="End">The highest sequence in it.</param>
 /// <param name="Commit">The highest committed position that has come with a batch.</param>
-public sealed record WitnessLogState(long Id, long Bytes = 0, long End = 0, LogPosition Commit = default)
+/// <param name="RestoredBytes">
+/// The size of its batches with the whole value in place of each patch, and at least <paramref name="Bytes"/>. A
+/// recovery has to restore each of these values.
+/// </param>
+public sealed record WitnessLogState(
+    long Id,
+    long Bytes = 0,
+    long End = 0,
+    LogPosition Commit = default,
+    long RestoredBytes = 0
+)
 {
     /// <summary>The state without a log.</summary>
     public static WitnessLogState None { get; } = new(Id: 0);
@@ -51,7 +64,16 @@ public sealed record WitnessLogState(long Id, long Bytes = 0, long End = 0, LogP
     /// </summary>
     public static WitnessLogState Damaged { get; } = new(Id: -1);
 
+    /// <summary>True if the log has reached <see cref="IWitnessLog.MaxBytes"/>.</summary>
+    public bool IsFull => RestoredBytes >= IWitnessLog.MaxBytes;
+
     /// <summary>Returns the state after a batch of that size on disk.</summary>
-    public WitnessLogState With(LogPosition last, LogPosition commit, long bytes) =>
-        new(Id, Bytes + bytes, Math.Max(End, last.Sequence), commit > Commit ? commit : Commit);
+    public WitnessLogState With(Batch batch, LogPosition commit, long bytes) =>
+        new(
+            Id,
+            Bytes + bytes,
+            Math.Max(End, batch.Last.Sequence),
+            commit > Commit ? commit : Commit,
+            RestoredBytes + Math.Max(bytes, batch.CountBytes())
+        );
 }
