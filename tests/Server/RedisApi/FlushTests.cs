@@ -95,8 +95,8 @@ public sealed class FlushTests
 
     [Theory]
     [InlineData(1 << 20, 0, true)]
-    [InlineData(2 << 20, 0, false)]
-    [InlineData(2 << 20, 500, true)]
+    [InlineData(3 << 20, 0, false)]
+    [InlineData(3 << 20, 500, true)]
     public async Task A_flush_goes_by_pages_if_the_disk_has_no_room_for_one_step(
         int freeBytes,
         int keyPadding,
