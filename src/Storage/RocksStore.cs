@@ -14,6 +14,7 @@ using Diststore.Storage.Reads;
 using Diststore.Storage.Recent;
 using Diststore.Storage.Redo;
 using Diststore.Storage.Repair;
+using Diststore.Storage.Rows;
 using Diststore.Storage.Writes;
 using Microsoft.Extensions.Logging;
 
@@ -68,8 +69,8 @@ public sealed partial class RocksStore : IStore
         _options = options;
         _directory = directory;
         Id = opened.Id;
-        StoreState state = opened.Redone.Stored;
         _rocksDb = new RocksDatabase(db, OnFailed, options.RowCacheBytes);
+        StoreState state = opened.Redone.Stored with { Flushes = ReadFlushes() };
         _recent = new RecentWrites(_rocksDb, state);
         var cache = new EntryCache(options.EntryCacheBytes);
         _instruments = new StorageInstruments(options.NodeName, options.Path, options.TimeProvider);
@@ -600,6 +601,13 @@ public sealed partial class RocksStore : IStore
     private static Task RunOnOwnThreadAsync(Action action) =>
         Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
+    private PendingFlushes ReadFlushes()
+    {
+        byte[] encodedKey = RowFormat.EncodeKey(PendingFlushes.Key);
+        Entry? entry = _rocksDb.Use(() => new EntryRows(_rocksDb).Read(PendingFlushes.Key, encodedKey));
+        return PendingFlushes.Decode(entry?.Value);
+    }
+
     private StoreWriter RecoverWriter(OpenedStore opened, EntryCache cache)
     {
         (WatermarkFile watermark, TimeProvider time) = (_directory.Watermark, _options.TimeProvider);
@@ -704,6 +712,8 @@ public sealed partial class RocksStore : IStore
         private readonly StoreView _view = store._recent.OpenView();
 
         public KeyCounts KeyCounts => _view.State.KeyCounts;
+
+        public PendingFlushes Flushes => _view.State.Flushes;
 
         public KeyState Read(string key, bool needsValue)
         {

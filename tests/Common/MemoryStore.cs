@@ -546,7 +546,7 @@ public sealed class MemoryStore : IStore
     {
         lock (_gate)
         {
-            return ReadManyAsync(keys, maxBytes);
+            return new VisibleEntries(this).ReadManyAsync(keys, maxBytes);
         }
     }
 
@@ -809,6 +809,8 @@ public sealed class MemoryStore : IStore
         private readonly Dictionary<string, Entry?> _former = [];
 
         public KeyCounts KeyCounts { get; } = store.State.KeyCounts;
+
+        public PendingFlushes Flushes { get; } = store.State.Flushes;
 
         public void OnChanging(string key) => _former.TryAdd(key, store._entries.GetValueOrDefault(key));
 

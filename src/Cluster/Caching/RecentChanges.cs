@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 
@@ -50,8 +51,9 @@ internal sealed class RecentChanges
     }
 
     /// <summary>
-    /// Adds a batch of the log. A batch that is already included is ignored. If earlier batches are missing, removes
-    /// all changes and continues after this batch.
+    /// Adds a batch of the log. A batch that is already included is ignored. If earlier batches are missing, or if
+    /// this one deletes keys without naming them, removes all changes and continues after this batch. So each process
+    /// that polls clears its cache.
     /// </summary>
     public void Add(Batch batch)
     {
@@ -60,7 +62,7 @@ internal sealed class RecentChanges
             return;
         }
 
-        if (batch.Before.Sequence != End.Sequence)
+        if (batch.Before.Sequence != End.Sequence || PendingFlushes.BeginsIn(batch))
         {
             Reset(Timeline, batch.Last);
             return;

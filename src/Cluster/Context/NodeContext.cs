@@ -43,6 +43,9 @@ internal sealed class NodeContext
     /// <summary>The node's store, wrapped so that the node learns of each failed operation.</summary>
     public required IStore Store { get; init; }
 
+    /// <summary>The entries of <see cref="Store"/> as clients see them.</summary>
+    public VisibleEntries Visible => field ??= new(Store);
+
     public required DiskMonitor Disk { get; init; }
 
     /// <summary>True if the free space of this node's disk is below its reserve. Thread-safe.</summary>

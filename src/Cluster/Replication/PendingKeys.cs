@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 
@@ -16,7 +17,11 @@ internal static class PendingKeys
         foreach (Batch batch in state.Pending)
         {
             entries += batch.Entries.Length;
-            if (entries > MaxEntries || batch.Entries.Any(entry => isMeant(entry.Key)))
+            if (
+                entries > MaxEntries
+                || PendingFlushes.BeginsIn(batch)
+                || batch.Entries.Any(entry => isMeant(entry.Key))
+            )
             {
                 return true;
             }

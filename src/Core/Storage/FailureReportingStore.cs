@@ -203,6 +203,8 @@ internal sealed class FailureReportingStore(
 
         public KeyCounts KeyCounts => Observe(_reads, () => inner.KeyCounts);
 
+        public PendingFlushes Flushes => inner.Flushes;
+
         public KeyState Read(string key, bool needsValue) => Observe(_reads, () => inner.Read(key, needsValue));
 
         public HeaderPage ScanHeaders(HeaderScan scan) => Observe(_scans, () => inner.ScanHeaders(scan));

@@ -10,14 +10,17 @@ namespace Diststore.Core.Storage;
 /// </summary>
 internal sealed class MemoryReader(IStore store) : IKeyReader
 {
-    private readonly long _applied = store.State.Applied.Sequence;
+    private readonly StoreState _state = store.State;
+
+    public PendingFlushes Flushes => _state.Flushes;
 
     // The store updates its key counts just after its entries, so they could contradict an earlier read.
     public KeyCounts KeyCounts => throw new TooCostlyException();
 
     public KeyState Read(string key, bool needsValue)
     {
-        bool isRead = store.TryRead(key, out Entry? entry) && store.IsUnchanged(entry?.Version, _applied);
+        long applied = _state.Applied.Sequence;
+        bool isRead = store.TryRead(key, out Entry? entry) && store.IsUnchanged(entry?.Version, applied);
         return isRead ? KeyState.Of(entry) : throw new TooCostlyException();
     }
 

@@ -5,7 +5,8 @@ namespace Diststore.Core.Storage;
 
 /// <summary>
 /// Reads many keys one by one, and then checks that they are from one state of the store. Unlike
-/// <see cref="IStore.ReadSnapshotAsync"/>, such reads use the store's caches. Thread-safe.
+/// <see cref="IStore.ReadSnapshotAsync"/>, such reads use the store's caches. They hide the keys of that state's
+/// <see cref="StoreState.Flushes"/> too. Thread-safe.
 /// </summary>
 internal static class OptimisticSnapshots
 {
@@ -18,16 +19,17 @@ internal static class OptimisticSnapshots
     /// </summary>
     public static Entry?[]? TryReadOneState(this IStore store, string[] keys)
     {
-        long appliedAtStart = store.State.Applied.Sequence;
+        StoreState state = store.State;
         long bytes = 0;
         var entries = new Entry?[keys.Length];
         for (int i = 0; i < entries.Length; i++)
         {
-            if (!store.TryRead(keys[i], out entries[i]) || !store.IsUnchanged(entries[i]?.Version, appliedAtStart))
+            if (!store.TryRead(keys[i], out Entry? entry) || !store.IsUnchanged(entry?.Version, state.Applied.Sequence))
             {
                 return null;
             }
 
+            entries[i] = state.Flushes.Hide(entry);
             bytes += entries[i]?.Value?.Length ?? 0;
             if (bytes > MaxBytesWithoutWaiting)
             {
@@ -52,14 +54,15 @@ internal static class OptimisticSnapshots
             return inMemory;
         }
 
-        long appliedAtStart = store.State.Applied.Sequence;
+        StoreState state = store.State;
         ManyEntries read = await store.ReadManyAsync(keys, maxBytes);
-        if (!read.Entries.All(entry => store.IsUnchanged(entry?.Version, appliedAtStart)))
+        if (read.Entries.All(entry => store.IsUnchanged(entry?.Version, state.Applied.Sequence)))
         {
-            read = await store.ReadSnapshotAsync(keys, maxBytes);
+            return state.Flushes.Hide(read).Entries;
         }
 
-        return read.Entries;
+        ManyEntries snapshot = await store.ReadSnapshotAsync(keys, maxBytes);
+        return snapshot.Entries;
     }
 
     /// <summary>

@@ -11,7 +11,7 @@ namespace Diststore.RedisApi.Handlers;
 
 /// <summary>
 /// Executes one FLUSHDB or FLUSHALL. If it is too large for one command, this class continues it until all its keys have
-/// left the store, because reads could still find them. Not thread-safe.
+/// left the store, so that their space is free and watchers have all deletes. Not thread-safe.
 /// </summary>
 /// <param name="session">The client.</param>
 /// <param name="database">The database; null for all.</param>
@@ -82,7 +82,7 @@ internal sealed class FlushCommand(Session session, int? database)
             result = outcome.Result?.Results[0];
             if (result?.Status != CommandStatus.Ok || session.Services.Cluster.Stopping.IsCancellationRequested)
             {
-                throw Failure.Unknown("the flush goes on, and reads can find old keys until it ends").ToException();
+                throw Failure.Unknown("the flush has begun, and goes on in the background").ToException();
             }
         } while (result is { Reply: not [] });
     }

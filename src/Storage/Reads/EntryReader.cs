@@ -188,7 +188,7 @@ internal sealed class EntryReader : IDisposable
     {
         using StoreView view = _recent.OpenView();
         int count = CountThatFit(keys, key => SizeBytes(view.ReadHeader(key)), maxBytes);
-        return new ManyEntries([.. keys.Take(count).Select(key => view.Read(key))]);
+        return new ManyEntries([.. keys.Take(count).Select(key => view.State.Flushes.Hide(view.Read(key)))]);
     }
 
     // A caller that misses here may read RocksDB at any later time, because that then has at least the present entry.

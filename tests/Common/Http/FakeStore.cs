@@ -378,6 +378,8 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
     {
         public KeyCounts KeyCounts => throw new NotSupportedException();
 
+        public PendingFlushes Flushes => PendingFlushes.None;
+
         public KeyState Read(string key, bool needsValue) => throw new NotSupportedException();
 
         public HeaderPage ScanHeaders(HeaderScan scan)

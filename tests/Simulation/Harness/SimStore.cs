@@ -283,6 +283,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     {
         public KeyCounts KeyCounts => content.KeyCounts;
 
+        public PendingFlushes Flushes => content.Flushes;
+
         public KeyState Read(string key, bool needsValue) => content.Read(key, needsValue);
 
         // Few headers, so that the deletion of a tree needs several steps.

@@ -55,6 +55,50 @@ public abstract partial class StoreContract
     }
 
     [Fact]
+    public async Task The_state_knows_a_pending_flush_until_it_ends_also_after_a_restart()
+    {
+        await WriteAsync(Store, 1, Put("a", "1"));
+        using (IKeyReader earlier = Store.OpenSnapshot())
+        {
+            await WriteAsync(Store, 1, FlushThrough(1), Put("b", "2"));
+            Assert.Equal(0, earlier.Flushes.Count);
+        }
+
+        // The first start may replay the log, and the second one finds the stored row.
+        for (int starts = 0; starts <= 2; starts++)
+        {
+            ManyEntries read = await Store.ReadSnapshotAsync(["a", "b"], int.MaxValue);
+            Assert.Equal([null, "2"], read.Entries.Select(Text));
+            Store = await ReopenTrackedAsync(Store);
+        }
+
+        await WriteAsync(Store, 1, Delete("a"), Delete(PendingFlushes.Key));
+        Assert.Equal(0, Store.State.Flushes.Count);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_full_sync_replaces_the_pending_flushes(bool hasFlush)
+    {
+        IStore learner = await OpenAsync();
+        await WriteAsync(hasFlush ? Store : learner, 1, FlushThrough(0));
+        await WriteAsync(Store, 1, Put("a", "1"), Put("b", "2"));
+        await learner.StartSyncAsync(1, SyncKind.Full, OtherTimeline);
+
+        string? after = null;
+        KeyPage page;
+        do
+        {
+            page = await Store.ScanAsync(All with { After = after, MaxKeys = 1 });
+            Assert.Equal(PageOutcome.Written, await learner.WritePageAsync(1, after, page));
+            after = page.LastKey(after);
+        } while (page.HasMore);
+
+        Assert.Equal(hasFlush ? 1 : 0, learner.State.Flushes.Count);
+    }
+
+    [Fact]
     public async Task Keys_are_counted_by_database()
     {
         string[] inGroups = ["a", "redis", "redis/0/%/a", "redis/1/a", "redis/1/b", "redis/15/", "redis/10/a"];
@@ -342,6 +386,9 @@ public abstract partial class StoreContract
         StoreState next = state.WithAppended(batch).ApplyThrough(batch.Last).Next;
         Assert.Equal((5, 1), (next.Idempotency.ExpiredThrough, next.ShortIdempotency.ExpiredThrough));
     }
+
+    private static (string Key, byte[]? Value) FlushThrough(long sequence) =>
+        Put(PendingFlushes.Key, $$"""[{"prefixes":[""],"spared":0,"through":{{sequence}},"after":""}]""");
 
     private static string RecordKey(int number)
     {

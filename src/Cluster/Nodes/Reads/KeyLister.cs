@@ -152,7 +152,7 @@ internal sealed class KeyLister(NodeContext context, RoleManager roleManager)
     // Leaves out the entries that have expired by primaryClock. It is null if this node cannot estimate that clock.
     private async Task<KeySlice> ScanStoreAsync(string? after, DateTimeOffset? primaryClock)
     {
-        HeaderPage page = await context.Store.ScanHeadersAsync(
+        HeaderPage page = await context.Visible.ScanHeadersAsync(
             new HeaderScan(Prefix: "", after, MaxPageKeys, MaxPageBytes, primaryClock)
         );
         return new KeySlice([.. page.Headers.Select(static header => header.Key)], page.Next);

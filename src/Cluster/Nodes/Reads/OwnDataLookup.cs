@@ -26,7 +26,7 @@ internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager
                 return new ValueTask<LookupResult>(cache.Find(key, isForPeer));
             default: // the store of an in-sync master
                 StoreState before = context.State;
-                ValueTask<Entry?> read = context.Store.ReadAsync(key);
+                ValueTask<Entry?> read = context.Visible.ReadAsync(key);
                 if (read.IsCompletedSuccessfully)
                 {
                     return new ValueTask<LookupResult>(ToResult(key, read.Result, source, before));
@@ -44,7 +44,7 @@ internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager
         ReadSource source = roleManager.ReadSource;
         if (source.IsFromStore)
         {
-            IReadOnlyList<EntryHeader?> headers = await context.Store.ReadHeadersAsync([key]);
+            IReadOnlyList<EntryHeader?> headers = await context.Visible.ReadHeadersAsync([key]);
             return ExistsUnexpired(headers[0], source) ? source.Age(context.Time) : null;
         }
 
@@ -66,7 +66,7 @@ internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager
         if (source.IsFromStore)
         {
             StoreState before = context.State;
-            ManyEntries read = await context.Store.ReadManyAsync(keys, maxBytes);
+            ManyEntries read = await context.Visible.ReadManyAsync(keys, maxBytes);
             return [.. read.Entries.Select((entry, i) => ToResult(keys[i], entry, source, before))];
         }
 
@@ -99,7 +99,7 @@ internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager
             return [.. keys.Select(cache.Peek)];
         }
 
-        IReadOnlyList<EntryHeader?> headers = await context.Store.ReadHeadersAsync(keys);
+        IReadOnlyList<EntryHeader?> headers = await context.Visible.ReadHeadersAsync(keys);
         return [.. headers.Select(header => ExistsUnexpired(header, source) ? header : null)];
     }
 

@@ -132,7 +132,7 @@ internal sealed class ChangeReader(NodeContext context)
 
     private async Task<ChangeScan?> ReadPageAsync(long since)
     {
-        ChangePage page = await context.Store.ReadChangesAsync(since, ChangesQuery.MaxBytes);
+        ChangePage page = await context.Visible.ReadChangesAsync(since, ChangesQuery.MaxBytes);
         Entry[] entries = [.. page.Entries.Where(static entry => !SystemKeys.IsSystem(entry.Key))];
         return new ChangeScan(
             entries,
@@ -187,14 +187,14 @@ internal sealed class ChangeReader(NodeContext context)
         string[] keys = [.. found.Take(maxKeys).Select(static row => row.Key)];
         if (filter.OmitsValues)
         {
-            IReadOnlyList<EntryHeader?> headers = await context.Store.ReadHeadersAsync(keys);
+            IReadOnlyList<EntryHeader?> headers = await context.Visible.ReadHeadersAsync(keys);
             (EntryHeader[] unchanged, LaterChanges later) = SelectUnchanged(found, headers, static header =>
                 header.Version
             );
             return CreateScan(page, entries: [], unchanged, later, page.Through);
         }
 
-        ManyEntries read = await context.Store.ReadManyAsync(keys, ChangesQuery.MaxBytes);
+        ManyEntries read = await context.Visible.ReadManyAsync(keys, ChangesQuery.MaxBytes);
         IReadOnlyList<Entry?> entries = read.Entries;
         (Entry[] matches, LaterChanges laterChanges) = SelectUnchanged(found, entries, static entry => entry.Version);
 

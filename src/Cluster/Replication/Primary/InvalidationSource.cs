@@ -3,6 +3,7 @@ using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Reads;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -68,7 +69,10 @@ internal sealed class InvalidationSource(
         )
         {
             ChangePage stored = await context.Store.ReadChangesAsync(start.Sequence, MaxReadBytes);
-            if (stored.IsComplete && start.Sequence >= stored.CompactedThrough)
+
+            // The stored changes lack the keys that a pending flush has not reached.
+            bool hasFlush = stored.Entries.Any(static entry => entry.Key == PendingFlushes.Key && !entry.IsTombstone);
+            if (stored.IsComplete && start.Sequence >= stored.CompactedThrough && !hasFlush)
             {
                 IEnumerable<Entry> entries = stored.Entries.Where(static entry => !SystemKeys.IsSystem(entry.Key));
                 page = page with

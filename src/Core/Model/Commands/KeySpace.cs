@@ -143,7 +143,11 @@ public sealed class KeySpace
     internal PrefixSet HistoryKeys { get; init; }
 
     /// <summary>The flushes whose keys count as deleted, although the store still has some.</summary>
-    internal PendingFlushes Flushes { get; set; } = PendingFlushes.None;
+    public PendingFlushes Flushes
+    {
+        get => field ??= Store?.Flushes ?? PendingFlushes.None;
+        internal set;
+    }
 
     /// <summary>See <see cref="ClusterClock.Doubt"/>. Meanwhile no key gets a new expiry time.</summary>
     internal string? TimeDoubt { get; init; }
@@ -257,13 +261,14 @@ public sealed class KeySpace
     /// <param name="prefix">The prefix. System keys are listed only under one of their own prefixes.</param>
     /// <param name="after">The key after which the page begins; null for the first page.</param>
     /// <param name="maxKeys">The maximum number of keys from the store. The batch can add more.</param>
-    /// <param name="includesExpired">True to list the expired keys of the store too.</param>
+    /// <param name="includesExpired">True to list the expired and the flushed keys of the store too.</param>
     public HeaderPage Scan(string prefix, string? after, int maxKeys, bool includesExpired = false)
     {
         CountWork(CheapWork + 1); // a scan can wait for the disk, so it is never cheap
         DateTimeOffset? notExpiredAt = includesExpired || SystemKeys.IsSystem(prefix) ? null : Now;
         var scan = new HeaderScan(prefix, after, maxKeys, Command.MaxBytes, notExpiredAt);
         HeaderPage page = Clock.WaitForDisk(() => Store!.ScanHeaders(scan), isCounted: true);
+        page = includesExpired ? page : Flushes.Hide(page);
         HashSet<string> known = [.. KnownKeysFrom(prefix, after).TakeWhile(IsBeforeEnd).Where(IsAfterStart)];
         if (known.Count == 0)
         {
@@ -289,7 +294,10 @@ public sealed class KeySpace
         return Clock.WaitForDisk(() => Store!.ReadLongest(type, prefix, limit), isCounted: true);
     }
 
-    /// <summary>Returns the number of keys in a database, including the changes of the batch.</summary>
+    /// <summary>
+    /// Returns the number of keys in a database, including the changes of the batch. It is too high if the
+    /// <see cref="Flushes"/> include the database.
+    /// </summary>
     public long CountKeys(int database)
     {
         long count = CountStoredKeys(database);

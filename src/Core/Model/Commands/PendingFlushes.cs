@@ -1,13 +1,16 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
 
 namespace Diststore.Core.Model.Commands;
 
 /// <summary>
-/// The flushes that were too large for one batch. For each write, their keys are deleted already, like expired ones. So
-/// no write can carry an old value past a flush. The task <see cref="TaskKind.Flush"/> stores them, and deletes the
-/// keys from the store. Immutable.
+/// The flushes that were too large for one batch. For all reads and writes, their keys are deleted already. So no
+/// client can carry an old value past a flush. The task <see cref="TaskKind.Flush"/> stores them, and deletes the keys
+/// from the store. Immutable.
 /// </summary>
 public sealed partial class PendingFlushes
 {
@@ -23,6 +26,9 @@ public sealed partial class PendingFlushes
 
     /// <summary>The system key of the task.</summary>
     public static string Key { get; } = SystemKeys.OfTask(TaskKind.Flush, id: "all");
+
+    /// <summary>The number of flushes.</summary>
+    public int Count => _flushes.Length;
 
     /// <summary>Reads the state of the task; null stands for no task.</summary>
     public static PendingFlushes Decode(byte[]? state) =>
@@ -78,12 +84,65 @@ public sealed partial class PendingFlushes
         return true;
     }
 
+    /// <summary>Returns whether one of the flushes may include keys of a database.</summary>
+    public bool MayInclude(int database) => _flushes.Any(flush => flush.MayInclude(database));
+
+    /// <summary>Returns the entry, or a tombstone with its version if a flush has deleted it.</summary>
+    [return: NotNullIfNotNull(nameof(entry))]
+    public Entry? Hide(Entry? entry)
+    {
+        if (entry is null || Find(entry.Key, entry.Version) is null)
+        {
+            return entry;
+        }
+
+        return new Entry(entry.Key, Value: null, Format: default, entry.Version);
+    }
+
+    /// <summary>Returns the entries, with a tombstone in place of each one that a flush has deleted.</summary>
+    public ManyEntries Hide(ManyEntries read) => Count == 0 ? read : new ManyEntries([.. read.Entries.Select(Hide)]);
+
+    /// <summary>Returns the header, or that of a tombstone with its version if a flush has deleted the entry.</summary>
+    internal EntryHeader? Hide(EntryHeader? entry)
+    {
+        if (entry is null || Find(entry) is null)
+        {
+            return entry;
+        }
+
+        return new EntryHeader(entry.Key, entry.Version, IsTombstone: true, ValueBytes: 0, default, ExpiresAt: null);
+    }
+
+    /// <summary>Returns the page without the keys that a flush has deleted.</summary>
+    internal HeaderPage Hide(HeaderPage page) =>
+        Count == 0 ? page : page with { Headers = page.Headers.RemoveAll(header => Find(header) is not null) };
+
+    /// <summary>Returns the flushes after a batch that changes them; null for any other batch.</summary>
+    internal static PendingFlushes? WrittenBy(Batch batch)
+    {
+        foreach (LoggedEntry entry in batch.Entries)
+        {
+            if (entry.Key == Key)
+            {
+                return Decode(entry.Content);
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns whether a batch adds a flush, and so deletes keys that it does not name.</summary>
+    internal static bool BeginsIn(Batch batch) =>
+        WrittenBy(batch)?._flushes is [.., { } newest] && newest.Through == batch.Before.Sequence;
+
     /// <summary>Returns the flush that has deleted an entry, or null.</summary>
-    internal PrefixDeletion? Find(EntryHeader entry)
+    internal PrefixDeletion? Find(EntryHeader entry) => Find(entry.Key, entry.Version);
+
+    private PrefixDeletion? Find(string key, LogPosition version)
     {
         foreach (PrefixDeletion flush in _flushes)
         {
-            if (entry.Version.Sequence <= flush.Through && flush.Includes(entry.Key))
+            if (version.Sequence <= flush.Through && flush.Includes(key))
             {
                 return flush;
             }

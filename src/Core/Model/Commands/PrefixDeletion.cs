@@ -28,6 +28,11 @@ public sealed record PrefixDeletion(
         && FindEndOfSpared(key) is null
         && Array.Exists(Prefixes, prefix => key.StartsWith(prefix, StringComparison.Ordinal));
 
+    /// <summary>Returns whether some keys of a database may be among those to delete.</summary>
+    public bool MayInclude(int database) =>
+        Includes(DatabasePrefixes.PrefixOf(database))
+        || Prefixes.Select(DatabasePrefixes.Of).Any(ofPrefix => ofPrefix == database || ofPrefix < 0);
+
     /// <summary>Deletes the next page. Returns the rest, or null at the end, and the keys that had existed.</summary>
     public (PrefixDeletion? Remaining, List<string> Deleted) DeletePage(KeySpace keys, int maxKeys)
     {

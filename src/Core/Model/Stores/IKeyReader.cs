@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Model.Stores;
@@ -10,6 +11,9 @@ public interface IKeyReader : IDisposable
 {
     /// <summary>The numbers of keys in the databases.</summary>
     KeyCounts KeyCounts { get; }
+
+    /// <summary>The flushes of this state. The other members still find their keys.</summary>
+    PendingFlushes Flushes { get; }
 
     /// <summary>Reads a key, which may have a tombstone. The state may lack a value that is not needed.</summary>
     KeyState Read(string key, bool needsValue);

@@ -146,7 +146,10 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes);
 
-    /// <summary>Reads like <see cref="ReadManyAsync"/>, but all keys from one snapshot.</summary>
+    /// <summary>
+    /// Reads like <see cref="ReadManyAsync"/>, but all keys from one snapshot. Hides the keys of that snapshot's
+    /// <see cref="StoreState.Flushes"/>.
+    /// </summary>
     ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes);
 
     /// <summary>

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
@@ -100,6 +101,9 @@ public sealed record StoreState(
 
     /// <summary>The <see cref="Entries"/> by database.</summary>
     public KeyCounts KeyCounts { get; init; } = new(new long[KeyCounts.Length]);
+
+    /// <summary>The value of the applied entry <see cref="PendingFlushes.Key"/>, which each read needs.</summary>
+    public PendingFlushes Flushes { get; init; } = PendingFlushes.None;
 
     /// <summary>The part of <see cref="LiveBytes"/> that the histories of keys take.</summary>
     public long HistoryBytes { get; init; }
@@ -243,11 +247,30 @@ public sealed record StoreState(
             Epochs = EpochsWith(applied),
             Applied = commit,
             AppliedAt = applied[^1].OrderedAt,
+            Flushes = FlushesAfter(applied),
             Pending = Pending.RemoveRange(0, count),
             Idempotency = Idempotency.WithExpired(expiredThrough),
             ShortIdempotency = ShortIdempotency.WithExpired(shortExpiredThrough),
         };
         return new ApplyDecision(applied, next);
+    }
+
+    private PendingFlushes FlushesAfter(ImmutableList<Batch> batches)
+    {
+        PendingFlushes flushes = Flushes;
+        foreach (Batch batch in batches)
+        {
+            flushes = PendingFlushes.WrittenBy(batch) ?? flushes;
+        }
+
+        return flushes;
+    }
+
+    // Returns null if a page of a sync lacks the key of the flushes.
+    private static PendingFlushes? FlushesIn(ImmutableArray<Entry> entries)
+    {
+        Entry? written = entries.FirstOrDefault(static entry => entry.Key == PendingFlushes.Key);
+        return written is null ? null : PendingFlushes.Decode(written.Value);
     }
 
     private EpochHistory EpochsWith(ImmutableList<Batch> batches)
@@ -407,7 +430,13 @@ public sealed record StoreState(
         // CompactedThrough.
         long compactedThrough = page.HasMore ? CompactedThrough : page.CompactedThrough;
         var cursor = new SyncCursor(page.LastKey(after), firstSequence);
-        return this with { Cursor = cursor, CompactedThrough = compactedThrough };
+
+        // A stored key in the page's range is removed if the page lacks it.
+        bool coversFlushes =
+            KeyOrder.Instance.Compare(after, PendingFlushes.Key) < 0
+            && (!page.HasMore || KeyOrder.Instance.Compare(cursor.After, PendingFlushes.Key) >= 0);
+        PendingFlushes flushes = coversFlushes ? FlushesIn(page.Entries) ?? PendingFlushes.None : Flushes;
+        return this with { Cursor = cursor, CompactedThrough = compactedThrough, Flushes = flushes };
     }
 
     /// <summary>
@@ -422,13 +451,19 @@ public sealed record StoreState(
             return null;
         }
 
+        PendingFlushes flushes = FlushesIn(page.Entries) ?? Flushes;
         if (!page.IsComplete)
         {
-            return this with { SyncedThrough = page.Epochs.PositionAt(page.Through) ?? SyncedThrough };
+            return this with
+            {
+                SyncedThrough = page.Epochs.PositionAt(page.Through) ?? SyncedThrough,
+                Flushes = flushes,
+            };
         }
 
         return this with
         {
+            Flushes = flushes,
             Applied = page.Applied,
             AppliedAt = page.ReadAt ?? AppliedAt,
             Epochs = page.Epochs,
@@ -579,6 +614,7 @@ public sealed record StoreState(
             CompactedThrough = CompactedThrough,
             Entries = Entries,
             KeyCounts = KeyCounts,
+            Flushes = Flushes,
             LiveBytes = LiveBytes,
             HistoryBytes = HistoryBytes,
             Digest = Digest,

@@ -70,8 +70,9 @@ internal static class ScanCommands
     private static void Count(CommandContext context)
     {
         KeyScope scope = context.Command.Scope!;
+        bool isCounted = scope.HasWholeDatabase && !context.Keys.Flushes.MayInclude(scope.Database);
         context.Reply.Integer(
-            scope.HasWholeDatabase ? context.Keys.CountKeys(scope.Database) : ReadAll(context, "*"u8, static _ => { })
+            isCounted ? context.Keys.CountKeys(scope.Database) : ReadAll(context, "*"u8, static _ => { })
         );
     }
 

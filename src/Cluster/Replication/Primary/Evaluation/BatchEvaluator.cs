@@ -36,7 +36,6 @@ internal sealed class BatchEvaluator(
     private const int MaxTrialKeys = 128;
 
     private PrefixSet _coveredKeys; // those of the applied HistoryCoverage
-    private PendingFlushes _flushes = PendingFlushes.None; // as of the last applied batch
     private long _leastBytesWhileFull = long.MaxValue; // of the live data, since a disk became full
 
     /// <summary>The cluster's flags for keyspace events, as of the last applied batch.</summary>
@@ -107,7 +106,6 @@ internal sealed class BatchEvaluator(
         Entry? eventFlags = await ReadAsync(SystemKeys.EventFlags);
         EventFlags = eventFlags is null ? KeyEventMask.None : (KeyEventMask)SystemKeys.ReadSequence(eventFlags);
         _coveredKeys = new HistoryCoverage((await ReadAsync(SystemKeys.HistoryCoverage))?.Value).Keys;
-        _flushes = PendingFlushes.Decode((await ReadAsync(PendingFlushes.Key))?.Value);
 
         // Avoids the wait if the entry is in memory. If this primary becomes ready only after a wait, its data counts
         // as fresh only from its next poll.
@@ -120,11 +118,6 @@ internal sealed class BatchEvaluator(
     {
         EventFlags = keys.EventFlags;
         _coveredKeys = keys.HistoryKeys;
-        if (keys.Stored.TryGetValue(PendingFlushes.Key, out KeyState flushes))
-        {
-            _flushes = PendingFlushes.Decode(flushes.Value);
-        }
-
         if (keys.StoredVersionOf(SystemKeys.TimeJump) >= keys.FirstPosition)
         {
             timeJumps.HasJumped = false;
@@ -231,7 +224,6 @@ internal sealed class BatchEvaluator(
         {
             TimeDoubt = context.Clock.Doubt,
             HistoryKeys = context.ClusterSettings.HistoryKeys,
-            Flushes = _flushes,
             FirstPosition = new LogPosition(primary.View.Epoch, log.Last.Sequence + 1),
             Timeline = primary.View.Timeline,
             GrowthRefusal = usage.GrowthRefusal,

@@ -171,11 +171,11 @@ internal sealed class PrimaryReads(
     {
         if (requests.Length == 1)
         {
-            return [await context.Store.ReadAsync(requests[0].Key)];
+            return [await context.Visible.ReadAsync(requests[0].Key)];
         }
 
         string[] keys = [.. requests.Select(static request => request.Key)];
-        ManyEntries read = await context.Store.ReadManyAsync(keys, BatchLimits.MaxResponseBytes);
+        ManyEntries read = await context.Visible.ReadManyAsync(keys, BatchLimits.MaxResponseBytes);
         return read.Entries;
     }
 

@@ -66,10 +66,12 @@ internal sealed class StoreListings(NodeContext context, RecentChanges changes)
         }
     }
 
+    private static HeaderPage Scan(IKeyReader store, HeaderScan scan) => store.Flushes.Hide(store.ScanHeaders(scan));
+
     private static ListResult List(IKeyReader store, ListQuery query, DateTimeOffset now)
     {
         int limit = Math.Clamp(query.Limit, 1, ListQuery.MaxLimit);
-        HeaderPage page = store.ScanHeaders(new HeaderScan(query.Prefix, query.After, limit, ListQuery.MaxBytes, now));
+        HeaderPage page = Scan(store, new HeaderScan(query.Prefix, query.After, limit, ListQuery.MaxBytes, now));
         bool hasValues = query.Fields == ListFields.Values;
         string? next = page.Next;
         List<ListedKey> keys = [];
@@ -95,9 +97,7 @@ internal sealed class StoreListings(NodeContext context, RecentChanges changes)
         var total = new ListResult(Keys: [], query.After, Position: default);
         for (int scans = 0; scans == 0 || (total.Next is not null && scans < MaxCountScans); scans++)
         {
-            HeaderPage page = store.ScanHeaders(
-                new HeaderScan(query.Prefix, total.Next, int.MaxValue, int.MaxValue, now)
-            );
+            HeaderPage page = Scan(store, new HeaderScan(query.Prefix, total.Next, int.MaxValue, int.MaxValue, now));
             total = total with
             {
                 Next = page.Next,
