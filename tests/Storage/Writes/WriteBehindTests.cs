@@ -342,6 +342,6 @@ public sealed class WriteBehindTests : IDisposable
         new(1, Guid.NewGuid(), new MasterId("a", store.Id, Guid.NewGuid()), null, false);
 
     // Appends one batch for each key.
-    private Task AppendAsync(RocksStore store, IEnumerable<string> keys) =>
+    private Task<AppendResult[]> AppendAsync(RocksStore store, IEnumerable<string> keys) =>
         Task.WhenAll(keys.Select(key => store.AppendAsync(1, _log.Next(key)).AsTask()));
 }
