@@ -18,7 +18,7 @@ internal sealed class CompactionPolicy
     private readonly Lock _lock = new(); // guards the fields below
     private long _peakBytes; // the most live bytes since a compaction last became due
     private long _liveBytes;
-    private long _replacedBytes; // since a compaction last began; RocksDB may have dropped some by itself
+    private long _leastExcessBytes; // of the table files over the live bytes, since a compaction last began
     private long? _dueSince;
 
     /// <summary>
@@ -29,6 +29,7 @@ internal sealed class CompactionPolicy
     {
         _budget = budget;
         _peakBytes = tableBytes - OverheadBytes(state);
+        _leastExcessBytes = OverheadBytes(state);
         OnWritten(state.LiveBytes, sequence);
     }
 
@@ -83,12 +84,11 @@ internal sealed class CompactionPolicy
         }
     }
 
-    /// <summary>Records the live bytes after the write with this sequence, and the size of that write.</summary>
-    public void OnWritten(long liveBytes, long sequence, long writtenBytes = 0)
+    /// <summary>Records the live bytes after the write with this sequence.</summary>
+    public void OnWritten(long liveBytes, long sequence)
     {
         lock (_lock)
         {
-            _replacedBytes += Math.Max(0, writtenBytes - (liveBytes - _liveBytes));
             _liveBytes = liveBytes;
             _peakBytes = Math.Max(_peakBytes, liveBytes);
             if (liveBytes <= _peakBytes / 2 && _peakBytes - liveBytes >= MinFreedBytes)
@@ -100,18 +100,33 @@ internal sealed class CompactionPolicy
     }
 
     /// <summary>
-    /// Makes a compaction due after smaller deletes too, because a low disk refuses the writes that would make RocksDB
-    /// compact. On a full disk, changes of long values wait for room, so the copies that they have replaced count too.
+    /// Makes a compaction due after smaller deletes too. A low disk refuses the writes that would make RocksDB compact.
     /// </summary>
-    public void OnDiskLow(long sequence, bool isFull = false)
+    public void OnDiskLow(long sequence)
     {
         lock (_lock)
         {
-            bool hasReplaced = isFull && _replacedBytes >= _budget.WriteBufferBytes / 2;
-            if (_dueSince is null && (hasReplaced || _peakBytes - _liveBytes >= MinFreedBytes))
+            if (_dueSince is null && _peakBytes - _liveBytes >= MinFreedBytes)
             {
                 _peakBytes = _liveBytes;
                 _dueSince = sequence;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Makes a compaction due if the disk is full, and the table files have grown more than the data. Changes of long
+    /// values wait on a full disk, and would wait for good for the space of the copies that they have replaced.
+    /// </summary>
+    public void OnMeasured(long tableBytes, DiskSpace space, long sequence)
+    {
+        lock (_lock)
+        {
+            long excessBytes = tableBytes - _liveBytes;
+            _leastExcessBytes = Math.Min(_leastExcessBytes, excessBytes);
+            if (space == DiskSpace.Full && excessBytes - _leastExcessBytes >= _budget.WriteBufferBytes / 2)
+            {
+                _dueSince ??= sequence;
             }
         }
     }
@@ -137,7 +152,7 @@ internal sealed class CompactionPolicy
 
         lock (_lock)
         {
-            _replacedBytes = 0;
+            _leastExcessBytes = long.MaxValue;
 
             // If the live bytes have halved again meanwhile, the next compaction stays due.
             if (_dueSince == dueSince)

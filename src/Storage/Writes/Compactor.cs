@@ -55,9 +55,10 @@ internal sealed partial class Compactor : IDisposable
             while (await _timer.WaitForNextTickAsync() && _rocksDb.Failure is null)
             {
                 DiskSpace space = _freeSpace.RecentSpace;
+                _policy.OnMeasured(_freeSpace.RecentNeeds.FileBytes, space, _rocksDb.Sequence);
                 if (space != DiskSpace.Enough)
                 {
-                    _policy.OnDiskLow(_rocksDb.Sequence, isFull: space == DiskSpace.Full);
+                    _policy.OnDiskLow(_rocksDb.Sequence);
                 }
 
                 long startedAt = _options.TimeProvider.GetTimestamp();

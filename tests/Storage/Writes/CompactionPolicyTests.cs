@@ -43,19 +43,20 @@ public sealed class CompactionPolicyTests
     }
 
     [Theory]
-    [InlineData(1000, true, true)]
-    [InlineData(1000, false, false)]
-    [InlineData(1040, true, false)]
-    public void Only_on_a_full_disk_do_replaced_values_make_one_compaction_due(long live, bool isFull, bool isDue)
+    [InlineData(1000, DiskSpace.Full, true)]
+    [InlineData(1000, DiskSpace.Low, false)]
+    [InlineData(1040, DiskSpace.Full, false)]
+    public void Only_on_a_full_disk_do_replaced_values_make_one_compaction_due(long live, DiskSpace space, bool isDue)
     {
         var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1, LargeDisk);
-        policy.OnWritten(1000 * MiB, sequence: 2, writtenBytes: 1000 * MiB);
-        policy.OnWritten(live * MiB, sequence: 3, writtenBytes: 40 * MiB);
+        policy.OnWritten(1000 * MiB, sequence: 2);
+        policy.OnMeasured(600 * MiB, DiskSpace.Enough, sequence: 2); // the values are compressed
+        policy.OnWritten(live * MiB, sequence: 3);
 
-        policy.OnDiskLow(sequence: 3, isFull);
+        policy.OnMeasured(640 * MiB, space, sequence: 3);
         Assert.Equal(isDue, policy.TryStart(static () => null));
 
-        policy.OnDiskLow(sequence: 3, isFull);
+        policy.OnMeasured(640 * MiB, space, sequence: 3); // a compaction that has freed nothing is not repeated
         Assert.False(policy.IsDue);
     }
 
