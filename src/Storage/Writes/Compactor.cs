@@ -39,6 +39,8 @@ internal sealed partial class Compactor : IDisposable
         _loop = Task.Run(RunAsync); // not on the caller's scheduler
     }
 
+    private long BufferBytes => Enum.GetValues<ColumnFamily>().Sum(_rocksDb.BufferBytes);
+
     /// <summary>Cancels a running compaction, and blocks until it has ended.</summary>
     public void Dispose()
     {
@@ -85,6 +87,12 @@ internal sealed partial class Compactor : IDisposable
     // Returns true if it has changed the table files.
     private bool CompactIfPossible()
     {
+        // RocksDB's log can take just the room that is missing, and stays as long as few writes arrive.
+        if (!_hasReportedNoRoom && _freeSpace.RecentSpace == DiskSpace.Full && HasRoomToFlush())
+        {
+            _rocksDb.Flush();
+        }
+
         if (!HasRoom() || !_policy.TryStart(() => _rocksDb.OldestSnapshot))
         {
             return false;
@@ -110,6 +118,8 @@ internal sealed partial class Compactor : IDisposable
         }
     }
 
+    private bool HasRoomToFlush() => _freeSpace.RecentFreeBytes > BufferBytes + _rocksDb.Budget.WriteBufferBytes;
+
     // A compaction that fills the disk would fail the store.
     private bool HasRoom()
     {
@@ -117,7 +127,7 @@ internal sealed partial class Compactor : IDisposable
         long required = _policy.RequiredFreeBytes(
             _committer.State,
             _rocksDb.TableBytes(ColumnFamily.Tombstones) + _rocksDb.BufferBytes(ColumnFamily.Tombstones),
-            Enum.GetValues<ColumnFamily>().Sum(_rocksDb.BufferBytes),
+            BufferBytes,
             isSnapshotOpen: _rocksDb.OldestSnapshot is not null,
             isDiskLow
         );

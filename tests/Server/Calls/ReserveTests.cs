@@ -51,7 +51,9 @@ public sealed class ReserveTests : IAsyncLifetime
         Assert.Equal(":1", await TryAsync("EXPIRE a 1000"));
 
         Assert.Null(await TryAsync("EXPIRE b 1000"));
+        Assert.Null(await TryAsync("EVAL redis.call('lpop','jobs')redis.call('expire','b',1000) 0"));
         Assert.Equal(":1", await TryAsync("EXPIRE short 1000"));
+        Assert.EndsWith(LongElement, await TryAsync("LPOP long"), StringComparison.Ordinal);
 
         _time.AdvanceSeconds(10);
         SetDisk(DiskSpace.Low, freeBytes: null);

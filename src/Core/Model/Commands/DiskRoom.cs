@@ -24,15 +24,20 @@ public sealed record DiskRoom(DiskSpace Space, long Bytes, bool HasDebt = false,
     /// <summary>The room of disks whose free space is unknown.</summary>
     public static DiskRoom Unlimited { get; } = new(DiskSpace.Enough, long.MaxValue);
 
-    /// <summary>The bytes of values at which a batch ends.</summary>
-    public long BatchBytes => HasDebt || Space == DiskSpace.Full ? MinBatchBytes : MaxCommandBytes;
+    /// <summary>
+    /// The bytes of values after which no further command joins a batch. The free space is measured late, so the batches
+    /// under way must be a small part of it. Otherwise they would take the room that a compaction needs.
+    /// </summary>
+    public long BatchBytes => Math.Clamp(Bytes / 10, MinBatchBytes, MaxBatchBytes);
+
+    private long MaxBatchBytes => HasDebt || Space == DiskSpace.Full ? MinBatchBytes : MaxCommandBytes;
 
     private long MaxCommandBytes => Math.Max(Bytes, MinBatchBytes);
 
     /// <summary>Returns whether a batch may store so many bytes of values, whatever its commands do.</summary>
-    public bool IsAmpleFor(long bytes) => Space != DiskSpace.Full && bytes <= BatchBytes;
+    public bool IsAmpleFor(long bytes) => Space != DiskSpace.Full && bytes <= MaxBatchBytes;
 
-    /// <summary>Throws unless a client's command may store its changes. One that shrinks the data never waits.</summary>
+    /// <summary>Throws unless a client's command may store its changes.</summary>
     /// <param name="command">The command.</param>
     /// <param name="storedBefore">The bytes of values that the earlier commands of the batch store.</param>
     /// <param name="bytes">The bytes of values that this command stores.</param>
@@ -47,7 +52,9 @@ public sealed record DiskRoom(DiskSpace Space, long Bytes, bool HasDebt = false,
             throw new WorkLimitException(RefusalText.DiskLow, LimitKind.Disk);
         }
 
-        if (growth >= 0 && storedBefore + bytes > BatchBytes)
+        // Debt ends by itself, so it may also delay a command that frees far less than it stores.
+        bool shrinks = growth < 0 && (!HasDebt || bytes <= MinBatchBytes - (2 * growth));
+        if (!shrinks && storedBefore + bytes > MaxBatchBytes)
         {
             throw new MustWaitException(RefusalText.DiskLow);
         }
