@@ -88,13 +88,18 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
                 return;
             }
 
-            await SendPartAsync(context, bytes);
+            if (!await TrySendPartAsync(context, bytes))
+            {
+                context.Features.Set(BrokenResponse.ClientLeft);
+                return;
+            }
         }
 
         ValueTask<BackupPart> ReadNextAsync() => nodes.ReadBackupAsync(start.Node, start.Value, context.RequestAborted);
     }
 
-    private static async Task SendPartAsync(HttpContext context, byte[] bytes)
+    // Returns false if the client has disconnected.
+    private static async Task<bool> TrySendPartAsync(HttpContext context, byte[] bytes)
     {
         ClientAccount account = context.GetAccount();
         using ITimer deadline = account.Budget.Time.CreateTimer(
@@ -103,7 +108,8 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
             ClientTimeout,
             Timeout.InfiniteTimeSpan
         );
-        await ResponseWriter.SendPiecesAsync(context.Response.BodyWriter, bytes, context.RequestAborted);
+        bool isSent = await ResponseWriter.SendPiecesAsync(context.Response.BodyWriter, bytes, context.RequestAborted);
         account.Sending.End();
+        return isSent;
     }
 }

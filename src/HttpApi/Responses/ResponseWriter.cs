@@ -244,7 +244,8 @@ internal static class ResponseWriter
     }
 
     /// <summary>Sends long bytes piece by piece, so that each piece that the client reads counts as progress.</summary>
-    public static async Task SendPiecesAsync(
+    /// <returns>False if the client has disconnected.</returns>
+    public static async Task<bool> SendPiecesAsync(
         PipeWriter writer,
         ReadOnlyMemory<byte> body,
         CancellationToken cancellationToken = default
@@ -256,9 +257,11 @@ internal static class ResponseWriter
             FlushResult flushed = await writer.WriteAsync(body.Slice(start, length), cancellationToken);
             if (flushed.IsCompleted)
             {
-                return; // the client has disconnected
+                return false;
             }
         }
+
+        return true;
     }
 
     // Waits for a worker before the write. Otherwise that wait would look like a client that does not read.
