@@ -290,7 +290,7 @@ internal sealed class LuaLimits
     private void CheckTime()
     {
         TimeSpan now = _clock!.Read();
-        if (_clock.IsKilled)
+        if (_failure is null && _clock.Running?.AcceptStop() == true)
         {
             StopAtLimit("an admin has sent SCRIPT KILL", LimitKind.Fixed);
         }

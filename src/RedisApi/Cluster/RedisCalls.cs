@@ -33,15 +33,24 @@ internal sealed class RedisCalls(
         return reply.Value ?? throw Failure.NothingDone(reply.Refusal!.Text).ToException();
     }
 
-    /// <summary>Stops the scripts that run long at the primary. Returns false if there is none.</summary>
-    public async ValueTask<bool> KillScriptsAsync(IWaitingClient client)
+    /// <summary>
+    /// Stops the scripts that run long at the primary. Throws <c>CommandException</c> if the wait ends before any was
+    /// found.
+    /// </summary>
+    public async ValueTask<KillOutcome> KillScriptsAsync(IWaitingClient client)
     {
-        Reply<PipelineResult[]> reply = await RepeatAsync(
-            () => Store.QueryAsync(CommandRequest.Of(new KillScripts())),
-            client
-        );
-        PipelineResult[] results = reply.Value ?? throw Failure.NothingDone(reply.Refusal!.Text).ToException();
-        return results is [{ Results: [{ Reply: [> 0] }] }];
+        Reply<PipelineResult[]> found = await AskAsync(new FindScripts());
+        PipelineResult[] results = found.Value ?? throw Failure.NothingDone(found.Refusal!.Text).ToException();
+        if (results is not [{ Results: [{ Reply: [_, ..] id }] }])
+        {
+            return KillOutcome.NotRunning;
+        }
+
+        Reply<PipelineResult[]> killed = await AskAsync(new KillScripts(new Guid(id)));
+        return killed.Value is [{ Results: [{ Reply: [byte outcome] }] }] ? (KillOutcome)outcome : KillOutcome.Unknown;
+
+        ValueTask<Reply<PipelineResult[]>> AskAsync(PrimaryQuery query) =>
+            RepeatAsync(() => Store.QueryAsync(CommandRequest.Of(query)), client);
     }
 
     /// <summary>

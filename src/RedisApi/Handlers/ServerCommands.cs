@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
@@ -95,8 +96,14 @@ internal static class ServerCommands
     private static async ValueTask KillScriptAsync(Session session, byte[][] arguments, RespWriter reply)
     {
         // As in Redis, a transaction meets no running script, and so kills none.
-        bool isKilled = session.Multi is null && await session.Services.Cluster.KillScriptsAsync(session.Pipelines);
-        CommandContext.Require(isKilled, "NOTBUSY No scripts in execution right now.");
+        KillOutcome outcome = session.Multi is null
+            ? await session.Services.Cluster.KillScriptsAsync(session.Pipelines)
+            : KillOutcome.NotRunning;
+        CommandContext.Require(outcome != KillOutcome.NotRunning, "NOTBUSY No scripts in execution right now.");
+        CommandContext.Require(
+            outcome == KillOutcome.Killed,
+            "UNKNOWN the primary could not confirm the kill, so the script may run again; see 'diststore slow'"
+        );
         reply.Ok();
     }
 

@@ -123,6 +123,30 @@ public sealed class RedisBacklogFaultTests(ITestOutputHelper output)
         await AssertHasRunOnceAsync(primary);
     }
 
+    [Fact]
+    public async Task A_script_does_not_run_at_the_next_primary_after_its_kill_has_got_OK()
+    {
+        await using ProcessCluster cluster = await StartAsync($"Redis:MaxCommandTime={3 * MaxCommandTime}");
+        (ClusterView view, SiloProcess third) = await cluster.WaitForRegistryOnThirdNodeAsync();
+        using Wire wire = await Wire.ConnectAsync(_port, third.Address);
+        using Wire other = await Wire.ConnectAsync(_port, third.Address);
+        using Wire admin = await Wire.ConnectAsync(_port, third.Address);
+        Task<string> script = wire.AskAsync($"EVAL {Wire.Quote(EndlessScript)} 1 counter");
+        await Eventually.TrueAsync(async () => script.IsCompleted || await IsWriteHeldUpAsync(other));
+
+        // The primary dies before it could go on without the secondary.
+        cluster[view.Secondary!].Process.Pause();
+        Task<string> kill = admin.AskAsync("SCRIPT KILL");
+        await Task.WhenAny(kill, Task.Delay(HeldUpTime, TimeProvider.System));
+        cluster[view.Primary!].Kill();
+        cluster[view.Secondary!].Process.Resume();
+
+        string killReply = await kill;
+        string scriptReply = await script;
+        output.WriteLine($"the kill has got {killReply}, and the script {scriptReply}");
+        Assert.True(killReply != "+OK" || scriptReply.EndsWith("SCRIPT KILL", StringComparison.Ordinal), scriptReply);
+    }
+
     // Counts the bytes that the process has written to files. It sends to sockets with other system calls.
     private static long WrittenBytes(SiloProcess node)
     {

@@ -34,6 +34,7 @@ internal sealed class PrimaryRole
     private readonly DeferredTaskRunner _tasks;
     private readonly ClockVote _clockVote;
     private readonly WriteLoop _writes;
+    private readonly ScriptKiller _scriptKiller;
     private readonly long _createdAt;
 
     /// <param name="context">The node's services.</param>
@@ -74,6 +75,7 @@ internal sealed class PrimaryRole
 
         // The queue of writes, and the parts that add writes of their own.
         Costs = new WriteCosts(context);
+        _scriptKiller = new ScriptKiller(Costs.Commands, context.Random);
         WriteScheduler = new WriteScheduler(context, State, Costs.Commands);
         var timeJumps = new TimeJumpDetector(context);
         _expiry = new ExpirySweep(context, State, WriteScheduler, timeJumps);
@@ -119,13 +121,14 @@ internal sealed class PrimaryRole
             Broker,
             readLease,
             Costs,
+            _scriptKiller,
             OnReady,
             OnApplied
         );
 
         // Reads.
         Reads = new PrimaryReads(context, State, Verifier, _expiry, Invalidations, readSource);
-        Queries = new PrimaryQueries(context, State, Verifier, _expiry, Broker, Costs);
+        Queries = new PrimaryQueries(context, State, Verifier, _expiry, Broker, Costs, _scriptKiller);
         Listings = new PrimaryListings(context, State, Verifier, _evaluator, eviction, roleManager.Listings);
     }
 
@@ -213,7 +216,7 @@ internal sealed class PrimaryRole
     public void End()
     {
         State.End();
-        Costs.Commands.KillScripts(); // their results are discarded, and they would keep the thread from the next role
+        _scriptKiller.StopScripts(); // their results are discarded, and they would keep the thread from the next role
         _writes.FailAll("the primary changed before the write was acknowledged", WriteOutcome.NotPrimary);
         Watchers.Wake();
         Broker.Wake();

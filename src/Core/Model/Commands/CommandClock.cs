@@ -3,8 +3,8 @@ namespace Diststore.Core.Model.Commands;
 /// <summary>
 /// Measures the time of the command that is evaluated. Waits for the disk do not count. Neither does the longest time
 /// between two readings of this clock, because that may have been a garbage collection. For a large command, all time
-/// counts. One thread at a time, except for <see cref="Progress"/>, <see cref="IsWaitingForDisk"/>,
-/// <see cref="Running"/> and <see cref="Kill"/>.
+/// counts. One thread at a time, except for <see cref="Progress"/>, <see cref="IsWaitingForDisk"/> and
+/// <see cref="Running"/>.
 /// </summary>
 public sealed class CommandClock(TimeProvider time)
 {
@@ -21,7 +21,6 @@ public sealed class CommandClock(TimeProvider time)
     private volatile int _progress;
     private volatile bool _isWaitingForDisk;
     private volatile RunningCommand? _running;
-    private volatile RunningCommand? _killed;
 
     /// <summary>
     /// Returns the processor time of the evaluating thread. If set, the time in which the thread does not run is left
@@ -54,12 +53,6 @@ public sealed class CommandClock(TimeProvider time)
         get => _running;
         internal set => _running = value;
     }
-
-    /// <summary>True if the current script must stop at its next check.</summary>
-    public bool IsKilled => _killed is { } killed && ReferenceEquals(killed, _running);
-
-    /// <summary>Stops a script, unless it has ended meanwhile.</summary>
-    public void Kill(RunningCommand script) => _killed = script;
 
     /// <summary>Returns the time of the current command so far.</summary>
     public TimeSpan Read()
@@ -116,6 +109,3 @@ public sealed class CommandClock(TimeProvider time)
         return result;
     }
 }
-
-/// <summary>A command, and the timestamp at which its evaluation began.</summary>
-public sealed record RunningCommand(Command Command, long BeganAt);

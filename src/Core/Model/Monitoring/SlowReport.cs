@@ -22,10 +22,6 @@ public abstract record PrimaryQuery : StoreCommand
 [GenerateSerializer, Immutable, Alias("diststore.readslow")]
 public sealed record ReadSlow : PrimaryQuery;
 
-/// <summary>Stops the scripts that run long. The reply is one byte with their number.</summary>
-[GenerateSerializer, Immutable, Alias("diststore.killscripts")]
-public sealed record KillScripts : PrimaryQuery;
-
 /// <summary>The response of <c>/v1/slow</c>.</summary>
 /// <param name="Primary">The primary's name.</param>
 /// <param name="OtherMaster">The name of the secondary, or else of the witness; null if there is none.</param>

@@ -199,7 +199,9 @@ public sealed class LargeCommandTests
                 Regex.IsMatch(await ReadSlowAsync(), $"\"name\":\"{name}\",\"key\":\"report\",[^}}]*\"running\":true"),
             static () => "the script is not listed"
         );
-        Assert.Equal("+OK", await admin.AskAsync("SCRIPT KILL"));
+
+        // A kill between the two attempts of the script finds none.
+        await Eventually.TrueAsync("the kill has got OK", async () => await admin.AskAsync("SCRIPT KILL") == "+OK");
 
         Assert.Equal($"{Stopped}an admin has sent SCRIPT KILL", await running);
         Assert.Empty(await server.KeysAsync());

@@ -21,8 +21,10 @@ internal sealed class CostlyCommands(NodeContext context)
 
     private static readonly TimeSpan Retention = TimeSpan.FromHours(1);
 
-    // A command counts as running from this time on. Otherwise SCRIPT KILL could hit any short script of a job queue.
-    private static readonly TimeSpan MinRunningTime = TimeSpan.FromMilliseconds(100);
+    /// <summary>
+    /// A command counts as running from this time on. Otherwise SCRIPT KILL could hit any short script of a job queue.
+    /// </summary>
+    public static readonly TimeSpan MinRunningTime = TimeSpan.FromMilliseconds(100);
 
     private static readonly TimeSpan MinHoldUp = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan WarningTime = TimeSpan.FromMinutes(3);
@@ -31,7 +33,7 @@ internal sealed class CostlyCommands(NodeContext context)
     private static readonly TimeSpan EventInterval = TimeSpan.FromMinutes(1);
 
     private readonly Dictionary<Source, Kept> _kept = [];
-    private readonly List<CommandClock> _evaluations = []; // on the command threads
+    private readonly List<(CommandClock Clock, Task Task)> _evaluations = []; // on the command threads
 
     // By process, the most writes that have waited there for the running large write.
     private readonly Dictionary<Guid, int> _waiting = [];
@@ -62,11 +64,12 @@ internal sealed class CostlyCommands(NodeContext context)
         }
     }
 
-    private List<Run> Running =>
+    /// <summary>The commands that have been running for <see cref="MinRunningTime"/>.</summary>
+    public List<CommandRun> Running =>
         [
             .. _evaluations
-                .Select(static clock => clock.Running is { } current ? new Run(current, clock) : null)
-                .OfType<Run>()
+                .Select(static one => one.Clock.Running is { } current ? new CommandRun(current, one.Task) : null)
+                .OfType<CommandRun>()
                 .Where(run => context.TimeSince(run.BeganAt) >= MinRunningTime),
         ];
 
@@ -81,14 +84,14 @@ internal sealed class CostlyCommands(NodeContext context)
     /// <summary>Waits for an evaluation. Meanwhile a command that takes long is listed, and can be killed.</summary>
     public async Task WatchAsync(CommandClock clock, Task evaluation)
     {
-        _evaluations.Add(clock);
+        _evaluations.Add((clock, evaluation));
         try
         {
             await evaluation;
         }
         finally
         {
-            _evaluations.Remove(clock);
+            _evaluations.Remove((clock, evaluation));
         }
     }
 
@@ -107,15 +110,6 @@ internal sealed class CostlyCommands(NodeContext context)
         int count = _waiting.Values.Sum();
         _waiting.Clear();
         return count;
-    }
-
-    /// <summary>Stops the script that holds up the writes, or else those that only read. Returns their number.</summary>
-    public int KillScripts()
-    {
-        List<Run> scripts = Running.FindAll(static run => run.Command.Cost == CostClass.Script);
-        scripts = scripts.Find(static run => !run.Command.IsQuery) is { } writing ? [writing] : scripts;
-        scripts.ForEach(static run => run.Clock.Kill(run.Current));
-        return scripts.Count;
     }
 
     /// <summary>
@@ -251,13 +245,6 @@ internal sealed class CostlyCommands(NodeContext context)
 
     // FirstAttempts counts the runs that have exceeded a limit, and have not gone on as a large command yet.
     private readonly record struct Kept(CostlyCommand Sum, long EndedAt, int FirstAttempts);
-
-    private sealed record Run(RunningCommand Current, CommandClock Clock)
-    {
-        public Command Command => Current.Command;
-
-        public long BeganAt => Current.BeganAt;
-    }
 
     private sealed record HoldUp(string Text, TimeSpan Time, long EndedAt);
 }

@@ -66,11 +66,8 @@ internal sealed class WriteCosts(NodeContext context)
         }
     }
 
-    /// <summary>Returns the reply to a query.</summary>
-    public byte[] Answer(PrimaryQuery query, MasterView view) =>
-        query is KillScripts
-            ? [(byte)Commands.KillScripts()]
-            : new SlowReport(view.Primary.Name, view.Partner?.Name, _split.Read(), Commands.Read()).Encode();
+    public SlowReport Read(MasterView view) =>
+        new(view.Primary.Name, view.Partner?.Name, _split.Read(), Commands.Read());
 
     private void AddCommands(
         List<WaitingWrite> writes,

@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Cluster.Context;
+using Diststore.Cluster.Replication.Primary.Costs;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
@@ -34,7 +35,8 @@ internal sealed class PipelineEvaluator(
     private static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan MaxExtendedTime = TimeSpan.FromMilliseconds(40);
 
-    private static readonly TimeSpan LongTime = TimeSpan.FromMilliseconds(100);
+    // A script that can be killed has taken this long, so its kill gets an idempotency record.
+    private static readonly TimeSpan LongTime = CostlyCommands.MinRunningTime;
 
     private static readonly TimeSpan FailedTaskDelay = TimeSpan.FromMinutes(1);
 

@@ -28,7 +28,8 @@ internal sealed class PrimaryQueries(
     PrimaryVerifier verifier,
     ExpirySweep expiry,
     PubSubBroker broker,
-    WriteCosts costs
+    WriteCosts costs,
+    ScriptKiller scriptKiller
 )
 {
     // The limits for the queries that wait at one level, and for the bytes of all queries above Write.LargeWriteBytes.
@@ -84,8 +85,12 @@ internal sealed class PrimaryQueries(
         // An operator asks when writes are stuck, so this needs no confirmation by the other master.
         if (request.Pipelines is [[PrimaryQuery query]])
         {
-            var result = new CommandResult(CommandStatus.Ok, costs.Answer(query, primary.View));
-            return new PipelineResult[] { new([result], Versions: []) };
+            return query switch
+            {
+                FindScripts => ReplyOf(scriptKiller.Find()?.ToByteArray() ?? []),
+                KillScripts kill => await KillInTimeAsync(kill),
+                _ => ReplyOf(costs.Read(primary.View).Encode()),
+            };
         }
 
         // A round that meets expired keys writes their tombstones, and the query runs again. All rounds use the time of
@@ -134,6 +139,12 @@ internal sealed class PrimaryQueries(
 
     private static bool IsSlow(CommandRequest request) => request.ExpectedCost > QuickTime;
 
+    private static Reply<PipelineResult[]> ReplyOf(byte[] bytes)
+    {
+        var result = new CommandResult(CommandStatus.Ok, bytes);
+        return new PipelineResult[] { new([result], Versions: []) };
+    }
+
     private static Evaluation? EvaluateInMemory(
         NodeContext context,
         MasterView view,
@@ -161,6 +172,15 @@ internal sealed class PrimaryQueries(
         PipelineResult[] results = evaluator.Evaluate(request);
         bool isComplete = results.Sum(static pipeline => pipeline.Results.Length) == request.Commands.Count();
         return isComplete ? new Evaluation(keys, evaluator.WithVersions(request, results)) : null;
+    }
+
+    // Refuses before the caller's timeout, so that the caller asks again, and does not report this primary as failed.
+    private async Task<Reply<PipelineResult[]>> KillInTimeAsync(KillScripts kill)
+    {
+        Task<KillOutcome> killing = scriptKiller.KillAsync(kill.Id);
+        return await killing.EndsWithinAsync(MaxTime, context.Time)
+            ? ReplyOf([(byte)await killing])
+            : Refusal.Busy("the kill is not committed yet");
     }
 
     // Gives up and returns null before the caller's timeout. Otherwise the caller would report this primary as failed.

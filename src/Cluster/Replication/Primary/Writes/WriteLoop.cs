@@ -34,6 +34,7 @@ internal sealed class WriteLoop(
     PubSubBroker broker,
     ReadLease readLease,
     WriteCosts costs,
+    ScriptKiller scriptKiller,
     Action onReady,
     Action<Batch> onApplied
 )
@@ -70,7 +71,8 @@ internal sealed class WriteLoop(
         onReady();
         while (await writeScheduler.NextAsync(spaceReclaimer) is { } writes)
         {
-            await WriteBatchAsync(writes);
+            bool isCommitted = await WriteBatchAsync(writes);
+            scriptKiller.OnBatchEnded(isCommitted);
         }
     }
 
@@ -101,7 +103,8 @@ internal sealed class WriteLoop(
         Wake();
     }
 
-    private async Task WriteBatchAsync(List<WaitingWrite> writes)
+    // Returns true if the writes have got a batch, and that batch is committed.
+    private async Task<bool> WriteBatchAsync(List<WaitingWrite> writes)
     {
         costs.OnTaken();
         EvaluatedBatch? evaluated = await EvaluateAsync(writes);
@@ -109,7 +112,7 @@ internal sealed class WriteLoop(
         if (Order(writes, evaluated) is not { } appending)
         {
             costs.OnEnded(writes, writeScheduler.CountQueued);
-            return;
+            return false;
         }
 
         await PersistAsync(appending);
@@ -124,7 +127,7 @@ internal sealed class WriteLoop(
 
         if (_inFlight is null)
         {
-            return; // FailAll has answered the writes
+            return false; // FailAll has answered the writes
         }
 
         costs.OnEnded(writes, writeScheduler.CountQueued);
@@ -137,6 +140,7 @@ internal sealed class WriteLoop(
         }
 
         AnswerIfAcknowledgeable(writes);
+        return true;
     }
 
     private async ValueTask<EvaluatedBatch?> EvaluateAsync(List<WaitingWrite> writes)

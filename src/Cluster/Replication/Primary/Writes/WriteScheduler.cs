@@ -171,7 +171,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary, 
             HasDelayedOthers: writes.Count > 1 || _queue.HasQuickWrites
         );
         _pacing.OnEvaluated(facts, Now);
-        Large.IsKilled = evaluated.Keys.Clock.IsKilled;
+        Large.IsKilled = evaluated.Keys.Clock.Running?.IsKilled == true;
         _diskShare = DiskUse.ShareOf(evaluated.Batch, evaluated.Keys.Room);
         ReturnToQueue(writes);
     }
