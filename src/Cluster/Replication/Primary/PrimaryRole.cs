@@ -100,21 +100,13 @@ internal sealed class PrimaryRole
             WriteScheduler.HasDiskDebt
         );
         var eviction = new Eviction(context);
-        var spaceReclaimer = new SpaceReclaimer(
-            context,
-            State,
-            WriteScheduler,
-            _evaluator,
-            _tasks,
-            historyShare,
-            eviction
-        );
+        var reclaimer = new SpaceReclaimer(context, State, WriteScheduler, _evaluator, _tasks, historyShare, eviction);
         _writes = new WriteLoop(
             context,
             State,
             _log,
             WriteScheduler,
-            spaceReclaimer,
+            reclaimer,
             _evaluator,
             Replicas,
             Verifier,
