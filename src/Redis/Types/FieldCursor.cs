@@ -45,7 +45,7 @@ internal readonly record struct FieldCursor(uint Bucket, int Restarts)
         return Restarts == 0 ? number : number | HasRestarted;
     }
 
-    // The fingerprint also masks the bucket. Otherwise a client could compute the seed from the hash codes of its fields.
+    // The fingerprint also masks the bucket, because the hash codes of known fields would give the seed away.
     private static long FingerprintOf(long seed)
     {
         Span<byte> input = stackalloc byte[sizeof(long)];

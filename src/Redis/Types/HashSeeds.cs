@@ -18,8 +18,8 @@ internal static class HashSeeds
     public const long Public = 0;
 
     /// <summary>
-    /// Returns the cluster's seed for tables of several pages, and stores one if there is none. It is secret, so a client
-    /// cannot choose fields that all have one cursor.
+    /// Returns the cluster's seed for tables of several pages, and stores one if there is none. It is secret, so a
+    /// client cannot choose fields that all have one cursor.
     /// </summary>
     public static long GetOrAddSecret(KeySpace keys)
     {

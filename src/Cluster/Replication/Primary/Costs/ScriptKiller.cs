@@ -50,7 +50,7 @@ internal sealed class ScriptKiller(CostlyCommands commands, Random random)
         return target.Id;
     }
 
-    /// <summary>Stops the scripts with this id, and waits for their results. A repeated call has the same outcome.</summary>
+    /// <summary>Stops the scripts with this id, and waits for their results. It is safe to repeat.</summary>
     public async Task<KillOutcome> KillAsync(Guid id)
     {
         if (_targets.Find(target => target.Id == id) is not { } target)
@@ -89,7 +89,8 @@ internal sealed class ScriptKiller(CostlyCommands commands, Random random)
             return await _batchEnded.Task;
         }
 
-        await Task.WhenAll(scripts.Select(static script => script.Evaluation)).IgnoreFailure(); // its query reports that
+        // A failed evaluation is reported by its own query.
+        await Task.WhenAll(scripts.Select(static script => script.Evaluation)).IgnoreFailure();
         return true;
     }
 
