@@ -23,10 +23,10 @@ internal sealed class SourceHistory(Dictionary<string, string> info)
         info.GetValueOrDefault("role") == "slave" ? info.GetValueOrDefault("master_replid") : null;
 
     // Each process of a cluster has a count of its own.
-    private long? ProcessedCommands =>
-        Timeline is null && info.TryGetValue("total_commands_processed", out string? count)
-            ? long.Parse(count, CultureInfo.InvariantCulture)
-            : null;
+    private long? ProcessedCommands => Timeline is null ? NumberOf("total_commands_processed") : null;
+
+    // A cluster still reports a database that it is flushing.
+    private long UnflushedDatabaseCount => UsedDatabases.Length - (NumberOf("pending_flushes") ?? 0);
 
     /// <summary>Returns what has happened to the server, or null if it continues the earlier history.</summary>
     public string? FindBreakSince(SourceHistory earlier)
@@ -50,9 +50,9 @@ internal sealed class SourceHistory(Dictionary<string, string> info)
     /// </summary>
     public bool MayBeFlushedSince(SourceHistory earlier)
     {
-        long flushedDatabases = CallsOf("flushdb") - earlier.CallsOf("flushdb");
-        return flushedDatabases >= Math.Max(1, earlier.UsedDatabases.Length)
-            || CallsOf("flushall") > earlier.CallsOf("flushall");
+        long flushedDatabases = FlushesBy("flushdb") - earlier.FlushesBy("flushdb");
+        return flushedDatabases >= Math.Max(1, earlier.UnflushedDatabaseCount)
+            || FlushesBy("flushall") > earlier.FlushesBy("flushall");
     }
 
     /// <summary>Returns whether <c>CONFIG RESETSTAT</c> has hidden the commands since then.</summary>
@@ -65,6 +65,12 @@ internal sealed class SourceHistory(Dictionary<string, string> info)
     // The fields are named db0, db1 and so on. Other sections of Redis 8 also have fields that begin with "db".
     private static int? DatabaseOf(string field) =>
         field.StartsWith("db", StringComparison.Ordinal) && int.TryParse(field[2..], out int number) ? number : null;
+
+    private long? NumberOf(string field) =>
+        info.TryGetValue(field, out string? number) ? long.Parse(number, CultureInfo.InvariantCulture) : null;
+
+    // A cluster has totals, because each of its processes counts only the calls of its own clients.
+    private long FlushesBy(string command) => NumberOf($"total_{command}") ?? CallsOf(command);
 
     // The field begins with "calls=7,".
     private long CallsOf(string command) =>

@@ -168,7 +168,11 @@ internal sealed class ServerInfo(Session session)
                 $"keyspace_hits:{_counters.Sum(static counts => counts.Hits)}",
                 $"keyspace_misses:{_counters.Sum(static counts => counts.Misses)}",
                 $"total_error_replies:{_counters.Errors.Values.Sum()}",
-                $"timeline:{_totals?.Timeline}", // an import stops if that of its source changes
+                // An import learns from these whether its source has lost its data.
+                $"timeline:{_totals?.Timeline}",
+                $"total_flushall:{_totals?.Flushes.OfAll}",
+                $"total_flushdb:{_totals?.Flushes.OfOneDatabase}",
+                $"pending_flushes:{_totals?.PendingFlushes}",
             ],
             "Commandstats" => _counters.Commands.Select(static command => CommandLine(command.Key, command.Value)),
             "Errorstats" => _counters.Errors.Select(static error => $"errorstat_{error.Key}:count={error.Value}"),

@@ -196,6 +196,41 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime
         );
     }
 
+    [Theory]
+    [InlineData("FLUSHALL", false)]
+    [InlineData("FLUSHDB", false)]
+    [InlineData("FLUSHDB", true)]
+    public async Task A_flush_of_a_cluster_destroys_nothing(string flush, bool isByPages)
+    {
+        await using RedisTestServer source = await RedisTestServer.StartAsync();
+        await using RedisTestServer other = await RedisTestServer.StartAsync(
+            store: _ => source.Node,
+            allowsFlush: true
+        );
+        using Wire writer = await other.ConnectAsync();
+        await AssertLossDestroysNothingAsync(writer, source.Port, "was flushed", async () =>
+        {
+            source.Stored.RecentFreeBytes = isByPages ? 64 << 10 : null;
+            Assert.Equal(["+OK", "+OK"], await writer.SendAsync(flush, "SET new 1"));
+        });
+    }
+
+    [Fact]
+    public async Task The_flush_of_one_of_the_databases_of_a_cluster_is_followed()
+    {
+        using Wire source = await Wire.ConnectAsync(_node.RedisPort);
+        using Wire target = await Wire.ConnectAsync(_redis.Port);
+        await source.SendAsync("SET job 1", "SELECT 1", "FLUSHDB", "SET cached 1");
+        Task<CliRun> import = await BeginFollowingAsync(_node.RedisPort, _redis.Port);
+
+        await source.AskAsync("FLUSHDB");
+        await TypeAsync("finish");
+
+        CliRun run = await import;
+        Assert.True(run.Code == ExitCode.Success, run.Error);
+        Assert.Equal([":1", "+OK", ":0"], await target.SendAsync("DBSIZE", "SELECT 1", "DBSIZE"));
+    }
+
     [Fact]
     public async Task Another_cluster_has_another_history()
     {

@@ -291,6 +291,9 @@ public sealed class StoreSamples : IAsyncLifetime
 
     private static IEnumerable<string> Commands() =>
         [
+            "SELECT 15",
+            "FLUSHDB",
+            "SELECT 0",
             $"MSET short value long {LongText} deleted 1 deleted-by-pending 1 schl\u00c3\u00bcssel \u00ff\0",
             "DEL deleted",
             "SET config/a former",

@@ -50,6 +50,9 @@ public static class SystemKeys
     /// <summary>The system key of the <see cref="History.DeploymentFence"/>.</summary>
     public const string DeploymentFence = "\0m";
 
+    /// <summary>The system key of the <see cref="Commands.FlushCounts"/>.</summary>
+    public const string FlushCounts = "\0c";
+
     /// <summary>The system key of the secret seed of paged hashes and sets. Its value is a decimal number.</summary>
     public const string HashSeed = "\0t";
 
@@ -149,7 +152,7 @@ public static class SystemKeys
         || HasPrefix(key, TaskPrefix)
         || HasPrefix(key, ScriptPrefix)
         || IsHistory(key)
-        || key is EventFlags or HistoryCoverage or TimeJump or DeploymentFence or HashSeed;
+        || key is EventFlags or HistoryCoverage or TimeJump or DeploymentFence or HashSeed or FlushCounts;
 
     /// <summary>Describes the kind of a system key if this version does not know it. Otherwise returns null.</summary>
     public static string? DescribeIfUnknown(string key)
@@ -169,7 +172,7 @@ public static class SystemKeys
             || HasPrefix(key, ScriptPrefix)
             || HasPrefix(key, EvictionPrefix)
             || key is IdempotencyExpiredThrough or ShortIdempotencyExpiredThrough
-            || key is EventFlags or HistoryCoverage or TimeJump or DeploymentFence or HashSeed;
+            || key is EventFlags or HistoryCoverage or TimeJump or DeploymentFence or HashSeed or FlushCounts;
         return isKnown ? null : $"a system key of kind '{key[1..Math.Min(2, key.Length)]}'";
     }
 

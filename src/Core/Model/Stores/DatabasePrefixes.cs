@@ -85,6 +85,8 @@ public sealed record KeyCounts([property: Id(0)] long[] Values)
 /// <param name="ExpiredKeys">The keys that the primary has removed for their expiry since it took its role.</param>
 /// <param name="PeakBytes">The highest <paramref name="LiveBytes"/> since the primary took its role.</param>
 /// <param name="Timeline">The id of the primary's timeline.</param>
+/// <param name="Flushes">The numbers of all flushes.</param>
+/// <param name="PendingFlushes">The number of flushes whose keys <paramref name="Counts"/> still includes.</param>
 [GenerateSerializer, Immutable, Alias("diststore.keytotals")]
 public sealed record KeyTotals(
     [property: Id(0)] KeyCounts Counts,
@@ -96,5 +98,7 @@ public sealed record KeyTotals(
     [property: Id(6)] KeyEventMask EventFlags = KeyEventMask.None,
     [property: Id(7)] long ExpiredKeys = 0,
     [property: Id(8)] long PeakBytes = 0,
-    [property: Id(9)] Guid Timeline = default
+    [property: Id(9)] Guid Timeline = default,
+    [property: Id(10)] FlushCounts Flushes = default,
+    [property: Id(11)] int PendingFlushes = 0
 );

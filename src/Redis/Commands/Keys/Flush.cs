@@ -30,6 +30,8 @@ internal sealed record Flush([property: Id(0)] int? Database, [property: Id(1)] 
 
     public override byte[] Evaluate(KeySpace keys)
     {
+        FlushCounts.Add(keys, isOfAll: Database is null);
+
         // Otherwise a requeue could bring old jobs back.
         UnackedPops.Flush(keys, Database, Writable);
         SparedKeys spared = Database == 0 ? SparedKeys.OtherDatabases : SparedKeys.None;

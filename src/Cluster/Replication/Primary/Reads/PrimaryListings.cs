@@ -2,6 +2,8 @@ using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Cleanup;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 
@@ -26,13 +28,14 @@ internal sealed class PrimaryListings(
 
         Reply<ListResult> page =
             query.Fields == ListFields.Totals
-                ? ReadTotals()
+                ? await ReadTotalsAsync()
                 : await store.ReadAsync(query, primary.View.Timeline, context.UtcNow);
         return primary.HasEnded ? primary.NotPrimary : page;
     }
 
-    private ListResult ReadTotals()
+    private async ValueTask<ListResult> ReadTotalsAsync()
     {
+        Entry? flushCounts = await context.Store.ReadAsync(SystemKeys.FlushCounts);
         StoreState state = context.State;
         var totals = new KeyTotals(
             state.KeyCounts,
@@ -44,7 +47,9 @@ internal sealed class PrimaryListings(
             evaluator.EventFlags,
             evaluator.ExpiredKeys,
             Math.Max(evaluator.PeakBytes, state.LiveBytes),
-            primary.View.Timeline
+            primary.View.Timeline,
+            FlushCounts.Decode(flushCounts?.Value),
+            state.Flushes.Count
         );
         return new ListResult(Keys: [], Next: null, state.Applied, Totals: totals);
     }
