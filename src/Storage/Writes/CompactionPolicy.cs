@@ -14,11 +14,16 @@ internal sealed class CompactionPolicy
 
     private const long MinFreedBytesOfLargeDisk = 64 << 20;
 
+    // The first compaction can miss values that were replaced while it ran. If the disk is full after the second too,
+    // the files have grown for another reason.
+    private const int MaxCompactionsWhileFull = 2;
+
     private readonly DiskBudget _budget;
     private readonly Lock _lock = new(); // guards the fields below
     private long _peakBytes; // the most live bytes since a compaction last became due
     private long _liveBytes;
-    private long _leastExcessBytes; // of the table files over the live bytes, since a compaction last began
+    private long _leastExcessBytes; // of the table files over the live bytes; no compaction is expected to free these
+    private int _compactionsWhileFull; // since the disk became full
     private long? _dueSince;
 
     /// <summary>
@@ -123,7 +128,13 @@ internal sealed class CompactionPolicy
         lock (_lock)
         {
             long excessBytes = tableBytes - _liveBytes;
-            _leastExcessBytes = Math.Min(_leastExcessBytes, excessBytes);
+            bool isInVain = space == DiskSpace.Full && _compactionsWhileFull >= MaxCompactionsWhileFull;
+            _leastExcessBytes = isInVain ? excessBytes : Math.Min(_leastExcessBytes, excessBytes);
+            if (isInVain || space != DiskSpace.Full)
+            {
+                _compactionsWhileFull = 0;
+            }
+
             if (space == DiskSpace.Full && excessBytes - _leastExcessBytes >= _budget.WriteBufferBytes / 2)
             {
                 _dueSince ??= sequence;
@@ -152,7 +163,7 @@ internal sealed class CompactionPolicy
 
         lock (_lock)
         {
-            _leastExcessBytes = long.MaxValue;
+            _compactionsWhileFull++;
 
             // If the live bytes have halved again meanwhile, the next compaction stays due.
             if (_dueSince == dueSince)

@@ -56,7 +56,8 @@ internal sealed partial class Compactor : IDisposable
         {
             while (await _timer.WaitForNextTickAsync() && _rocksDb.Failure is null)
             {
-                DiskSpace space = _freeSpace.RecentSpace;
+                // The last reading can be from the middle of a compaction.
+                DiskSpace space = _freeSpace.RecentSpace == DiskSpace.Enough ? DiskSpace.Enough : _freeSpace.Measure();
                 _policy.OnMeasured(_freeSpace.RecentNeeds.FileBytes, space, _rocksDb.Sequence);
                 if (space != DiskSpace.Enough)
                 {

@@ -43,21 +43,24 @@ public sealed class CompactionPolicyTests
     }
 
     [Theory]
-    [InlineData(1000, DiskSpace.Full, true)]
-    [InlineData(1000, DiskSpace.Low, false)]
-    [InlineData(1040, DiskSpace.Full, false)]
-    public void Only_on_a_full_disk_do_replaced_values_make_one_compaction_due(long live, DiskSpace space, bool isDue)
+    [InlineData(1000, DiskSpace.Full, 2)]
+    [InlineData(1000, DiskSpace.Low, 0)]
+    [InlineData(1040, DiskSpace.Full, 0)]
+    public void Only_on_a_full_disk_do_replaced_values_cause_compactions(long live, DiskSpace space, int expected)
     {
         var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1, LargeDisk);
         policy.OnWritten(1000 * MiB, sequence: 2);
         policy.OnMeasured(600 * MiB, DiskSpace.Enough, sequence: 2); // the values are compressed
         policy.OnWritten(live * MiB, sequence: 3);
 
-        policy.OnMeasured(640 * MiB, space, sequence: 3);
-        Assert.Equal(isDue, policy.TryStart(static () => null));
+        int compactions = 0;
+        for (int check = 0; check < 10; check++)
+        {
+            policy.OnMeasured(640 * MiB, space, sequence: 3); // no compaction frees anything
+            compactions += policy.TryStart(static () => null) ? 1 : 0;
+        }
 
-        policy.OnMeasured(640 * MiB, space, sequence: 3); // a compaction that has freed nothing is not repeated
-        Assert.False(policy.IsDue);
+        Assert.Equal(expected, compactions);
     }
 
     [Fact]
