@@ -34,7 +34,7 @@ internal readonly record struct DatedEntry(Entry Entry, DateTimeOffset OrderedAt
 internal static class BackupFile
 {
     /// <summary>Increase this if the format changes. Backups of unknown formats are refused.</summary>
-    public const int Format = 7;
+    public const int Format = 8;
 
     private const int OldestFormat = 5; // later formats only add kinds of system keys
 
