@@ -104,9 +104,6 @@ public sealed class KeySpace
     /// <summary>The room on the disks of the masters.</summary>
     public DiskRoom Room { get; internal init; } = DiskRoom.Unlimited;
 
-    /// <inheritdoc cref="DiskRoom.Bytes"/>
-    public long DiskRoomBytes => Room.Bytes;
-
     /// <summary>True while the current command has written no more than <see cref="DiskRoom.Bytes"/>.</summary>
     public bool FitsOnDisk => _writtenBytes <= Room.Bytes;
 

@@ -79,7 +79,7 @@ internal sealed record Flush([property: Id(0)] int? Database, [property: Id(1)] 
         long count = Database is { } one
             ? keys.CountStoredKeys(one)
             : Enumerable.Range(0, Databases.Count).Sum(keys.CountStoredKeys);
-        long maxBytes = Math.Min(keys.DiskRoomBytes, keys.MayRunAsLarge ? long.MaxValue : keys.Limits.WrittenBytes);
+        long maxBytes = Math.Min(keys.Room.Bytes, keys.MayRunAsLarge ? long.MaxValue : keys.Limits.WrittenBytes);
         return !Writable.Contains(Prefix) || count * TombstoneBytes <= maxBytes;
     }
 }
