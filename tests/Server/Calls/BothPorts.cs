@@ -1,4 +1,3 @@
-using System.Net.Http.Json;
 using Diststore.Cluster.Context;
 using Diststore.Core.Model.Commands;
 using Diststore.Tests.Common;
