@@ -76,6 +76,15 @@ public abstract partial class StoreContract
         Assert.Equal(0, Store.State.Flushes.Count);
     }
 
+    // A transaction between the end of one flush and the beginning of the next gives their key two entries.
+    [Fact]
+    public async Task The_last_entry_of_a_batch_decides_the_pending_flushes()
+    {
+        await WriteAsync(Store, 1, Delete(PendingFlushes.Key), Put("a", "1"), FlushThrough(0));
+
+        Assert.Equal(1, Store.State.Flushes.Count);
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -120,11 +120,12 @@ public sealed partial class PendingFlushes
     /// <summary>Returns the flushes after a batch that changes them; null for any other batch.</summary>
     internal static PendingFlushes? WrittenBy(Batch batch)
     {
-        foreach (LoggedEntry entry in batch.Entries)
+        // A batch with transactions can have several entries of one key.
+        for (int i = batch.Entries.Length - 1; i >= 0; i--)
         {
-            if (entry.Key == Key)
+            if (batch.Entries[i].Key == Key)
             {
-                return Decode(entry.Content);
+                return Decode(batch.Entries[i].Content);
             }
         }
 
