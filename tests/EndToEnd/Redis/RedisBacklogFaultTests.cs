@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
+using Diststore.Core.Concurrency;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
@@ -137,7 +138,7 @@ public sealed class RedisBacklogFaultTests(ITestOutputHelper output)
         // The primary dies before it could go on without the secondary.
         cluster[view.Secondary!].Process.Pause();
         Task<string> kill = admin.AskAsync("SCRIPT KILL");
-        await Task.WhenAny(kill, Task.Delay(HeldUpTime, TimeProvider.System));
+        await kill.EndsWithinAsync(HeldUpTime, TimeProvider.System);
         cluster[view.Primary!].Kill();
         cluster[view.Secondary!].Process.Resume();
 
