@@ -331,12 +331,19 @@ internal static class FailoverPolicy
 
         // If a repair of the missing master's store was tried already, waiting for that master does not help.
         bool wasRepairTried = damaged?.Repair is not null;
+
+        // A former master can still have the writes. Only an operator may choose it, because it can lack later ones.
+        PingReply best = Election.LongestLog([
+            longest,
+            .. detector.Replies.Values.Where(node => node.Timeline == view.Timeline),
+        ]);
         var older = new OlderStore(
             longest.Id.Name,
             longest.Last,
             detector.Committed!.Position,
             Missing: wasRepairTried ? null : missingMaster,
-            IsBeingRepaired: damaged is not null && !wasRepairTried
+            IsBeingRepaired: damaged is not null && !wasRepairTried,
+            Longer: best.Last > longest.Last ? best.Id.Name : null
         );
         return new FailoverDecision(Change: null, detector, older);
     }

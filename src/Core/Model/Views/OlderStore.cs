@@ -15,13 +15,15 @@ namespace Diststore.Core.Model.Views;
 /// <param name="IsBeingRepaired">
 /// True if the store of <paramref name="Missing"/> is damaged, so that the nodes try to repair it.
 /// </param>
+/// <param name="Longer">The node outside the in-sync set that has the longest log, if that is longer than this one.</param>
 [GenerateSerializer, Immutable, Alias("diststore.olderstore")]
 public sealed record OlderStore(
     [property: Id(0)] string Name,
     [property: Id(1)] LogPosition Last,
     [property: Id(2)] LogPosition Committed,
     [property: Id(3)] string? Missing,
-    [property: Id(4)] bool IsBeingRepaired = false
+    [property: Id(4)] bool IsBeingRepaired = false,
+    [property: Id(5)] string? Longer = null
 )
 {
     /// <summary>Returns a sentence for operators, without a full stop.</summary>
@@ -33,6 +35,12 @@ public sealed record OlderStore(
         if (IsBeingRepaired)
         {
             return $"wait, the nodes try to repair the data of {Missing}, which may have the rest";
+        }
+
+        if (Longer is not null)
+        {
+            string first = Missing is null ? "" : $"start {Missing}, which may have the rest, or ";
+            return $"{Longer} has later writes, so {first}run 'diststore force-election {Longer}', which shows any loss";
         }
 
         string remedy = Missing is null ? "restore a backup" : $"start {Missing}, which may have the rest";

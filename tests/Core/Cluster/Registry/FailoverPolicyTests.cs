@@ -601,6 +601,14 @@ public sealed class FailoverPolicyTests
             $"{decision.Older}"
         );
 
+        FailureDetector withFormerMaster = Seen(detector, Pair, 9, Back(B, 5, 17), Back(C, 5, 19));
+        Assert.EndsWith(
+            "c has later writes, so start a, which may have the rest, or run 'diststore force-election c', "
+                + "which shows any loss",
+            $"{FailoverPolicy.Decide(Pair, withFormerMaster, NoGrace, Fresh).Older}",
+            StringComparison.Ordinal
+        );
+
         detector = Seen(detector, Pair, 9, Back(A, 5, 20), Back(B, 5, 17));
         Assert.Equal("a", FailoverPolicy.Decide(Pair, detector, NoGrace, Fresh).Change!.Next.Primary.Name);
     }
