@@ -26,7 +26,7 @@ public sealed record MastersOptions
 
     /// <summary>
     /// If a lone node starts with its clock behind its stored time, writes with an expiry wait. They go on if the clock
-    /// is within an hour of this time. So an old value does no harm.
+    /// is within an hour of this time. The setting has no effect afterwards, so you need not remove it.
     /// </summary>
     /// <value>a time such as 2030-01-31T12:00:00Z; empty for none</value>
     public string ConfirmedTime { get; set; } = "";
