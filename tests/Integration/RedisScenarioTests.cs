@@ -2,8 +2,10 @@ using System.Collections.Concurrent;
 using System.Globalization;
 using Diststore.Cluster.Context;
 using Diststore.Contracts;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.History;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
 using Diststore.Redis;
@@ -113,6 +115,11 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         Assert.Equal(200, (await gateway.GetAsync("/v1/deployments?prefix=flags/")).Status);
         Assert.Equal(200, (await gateway.GetAsync("/v1/slow")).Status);
         Assert.StartsWith("-NOTBUSY", await redis.AskAsync("SCRIPT KILL"));
+
+        // A gateway sends this only if a script runs.
+        var kill = CommandRequest.Of(new KillScripts(Guid.NewGuid()));
+        Reply<PipelineResult[]> killed = await nodes.Client.GetGrain<INodeGrain>("node-0").QueryAsync(kill);
+        Assert.Equal([(byte)KillOutcome.Unknown], killed.Value![0].Results[0].Reply!);
 
         Assert.Equal(204, (await gateway.DeleteAsync("/v1/kv/jobs")).Status);
         Assert.Equal([":0", "+OK"], await redis.SendAsync("EXISTS jobs", "FLUSHALL"));

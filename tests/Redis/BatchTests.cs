@@ -2,6 +2,7 @@ using System.Diagnostics;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Cluster.Replication.Primary.Writes;
+using Diststore.Core.Evaluation;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;

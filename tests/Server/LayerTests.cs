@@ -61,7 +61,7 @@ public sealed partial class LayerTests
     private static readonly string[][] CoreLayers =
     [
         ["Model", "Concurrency", "Formats"],
-        ["Storage"],
+        ["Storage", "Evaluation"],
     ];
 
     private static readonly string[][] ClusterLayers =

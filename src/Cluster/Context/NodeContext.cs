@@ -1,7 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Evaluation;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;

@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Redis.Resp;
 
 namespace Diststore.Redis.Commands;
 
@@ -87,5 +88,6 @@ internal sealed record ClientCommand(
         }
     }
 
-    protected override string ErrorSubject => QueuedCommands is null ? base.ErrorSubject : "EXECABORT the transaction";
+    public override CommandResult Refuse(CommandFailure failure) =>
+        Errors.Of(failure, isTransaction: QueuedCommands is not null);
 }

@@ -1,6 +1,7 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Redis.Resp;
 
@@ -20,16 +21,34 @@ internal static class Errors
         "ERR a page of this key is missing or damaged; restore a backup, or remove the key with DEL";
     public const string NoScript = "NOSCRIPT No matching script. Please use EVAL.";
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
-    public const string DiskIsLow = CommandResult.OutOfMemory + RefusalText.DiskLow;
+    public const string DiskIsLow = OutOfMemory + RefusalText.DiskLow;
 
+    private const string OutOfMemory = "OOM command not allowed when used memory > 'maxmemory': ";
     private const int MaxQuotedBytes = 128;
     private const int MaxQuotedArguments = 4;
 
-    /// <summary>Returns the error for a write that finds no room.</summary>
+    /// <summary>Returns the error for a write that finds no room. The first words are those of Redis.</summary>
     public static string StoreIsFull(KeySpace keys) =>
-        keys.GrowthRefusal == WriteRefusal.DiskLow
-            ? DiskIsLow
-            : CommandResult.OutOfMemory + "the data has reached Data:MaxBytes";
+        keys.GrowthRefusal == WriteRefusal.DiskLow ? DiskIsLow : OutOfMemory + "the data has reached Data:MaxBytes";
+
+    /// <summary>Returns the error for a command whose evaluation was stopped.</summary>
+    public static CommandResult Of(CommandFailure failure, bool isTransaction = false)
+    {
+        string subject = isTransaction ? "EXECABORT the transaction" : "ERR the command";
+        string setting = failure.LargeLimit switch
+        {
+            LimitKind.Time => " (Redis:MaxCommandTime)",
+            LimitKind.Bytes => " (Redis:MaxCommandBytes)",
+            _ => "",
+        };
+        string text = failure.Outcome switch
+        {
+            WriteOutcome.TooLarge => $"{subject} was stopped and has changed nothing: {failure.Reason}{setting}",
+            WriteOutcome.OverQuota => OutOfMemory + failure.Reason,
+            _ => $"ERR {failure.Reason}",
+        };
+        return CommandResult.OfError(text);
+    }
 
     public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
 

@@ -147,7 +147,7 @@ public sealed class WriteSender
 
     private static FencedResult FailureOf(Command command, WriteResult refusal)
     {
-        var failure = new PipelineResult([command.Refuse(refusal.Outcome, refusal.Detail!)], Versions: []);
+        var failure = new PipelineResult([command.Refuse(new(refusal.Outcome, refusal.Detail!))], Versions: []);
         return new FencedResult(refusal with { Outcome = WriteOutcome.Done, Pipelines = [failure] });
     }
 

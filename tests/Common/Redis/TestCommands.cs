@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Core.Evaluation;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;

@@ -1,12 +1,11 @@
 using System.Text;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Model.Commands;
 
 /// <summary>
 /// A step of the state machine, which the primary evaluates against the newest state of its keys. It is a
-/// <see cref="Transaction"/>, a <see cref="StoreCommand"/>, or one that only the <see cref="ICommandEngine"/>
+/// <see cref="Writes.Transaction"/>, a <see cref="StoreCommand"/>, or one that only the <see cref="ICommandEngine"/>
 /// knows. A command writes ordinary entries, so replication, caches and backups know nothing of commands.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.command")]
@@ -65,30 +64,15 @@ public abstract record Command
     /// <summary>The approximate memory of this command and of an entry for each key, in bytes.</summary>
     public virtual int SizeBytes => Entry.OverheadBytes + AllKeys.Sum(Entry.SizeOfKey);
 
-    /// <summary>The first words of the error for a command that has exceeded a limit.</summary>
-    protected virtual string ErrorSubject => "ERR the command";
-
     /// <summary>Returns whether the value of one of the <see cref="ValueKeys"/> is worth reading ahead.</summary>
     public virtual bool NeedsValueOf(EntryHeader live) => true;
 
     /// <summary>Returns the command for a fence: with its keys, so that caches drop them, but without long values.</summary>
     public virtual Command WithoutValues() => this;
 
-    /// <summary>Returns the result of this command if its evaluation was stopped, and has changed nothing.</summary>
-    /// <param name="outcome">
-    /// <see cref="WriteOutcome.TooLarge"/> at a limit, <see cref="WriteOutcome.OverQuota"/> without room on a disk, or
-    /// else <see cref="WriteOutcome.EvaluationFailed"/>.
-    /// </param>
-    /// <param name="reason">The reason, for the client.</param>
-    public virtual CommandResult Refuse(WriteOutcome outcome, string reason) =>
-        CommandResult.OfError(
-            outcome switch
-            {
-                WriteOutcome.TooLarge => $"{ErrorSubject} was stopped and has changed nothing: {reason}",
-                WriteOutcome.OverQuota => CommandResult.OutOfMemory + reason,
-                _ => $"ERR {reason}",
-            }
-        );
+    /// <summary>Returns the result of this command if its evaluation was stopped.</summary>
+    public virtual CommandResult Refuse(CommandFailure failure) =>
+        CommandResult.OfError($"ERR the command was stopped and has changed nothing: {failure.Reason}");
 
     /// <summary>Returns the sum of the commands' <see cref="SizeBytes"/>.</summary>
     public static int SizeOf(Command[] commands) => commands.Sum(static command => command.SizeBytes);
@@ -170,12 +154,9 @@ public readonly record struct CommandResult(
     [property: Id(7)] int Misses = 0
 )
 {
-    /// <summary>The first words of the error for a write that finds no room. They are those of Redis.</summary>
-    public const string OutOfMemory = "OOM command not allowed when used memory > 'maxmemory': ";
-
     /// <summary>
-    /// Returns an error, whose reply is a line of the Redis protocol. The first word of the text is the error's code.
-    /// The text may quote the client, so line ends are replaced.
+    /// Returns an error, whose reply is one line with a minus sign and the text. The first word of the text is the
+    /// error's code. The text may quote the client, so line ends are replaced.
     /// </summary>
     public static CommandResult OfError(string text) =>
         new(CommandStatus.Error, Encoding.UTF8.GetBytes($"-{text.Replace('\r', ' ').Replace('\n', ' ')}\r\n"));

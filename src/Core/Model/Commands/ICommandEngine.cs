@@ -15,7 +15,7 @@ public interface ICommandEngine
     bool IsValid(Command command);
 
     /// <summary>
-    /// Evaluates a command for the <see cref="CommandRunner"/>, which has set a savepoint, and handles the exceptions.
+    /// Evaluates a command for <c>CommandRunner</c>, which has set a savepoint, and handles the exceptions.
     /// </summary>
     CommandResult Execute(Command command, KeySpace keys);
 

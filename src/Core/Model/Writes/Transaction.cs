@@ -82,8 +82,8 @@ public sealed record Transaction(
         );
 
     /// <inheritdoc/>
-    public override CommandResult Refuse(WriteOutcome outcome, string reason) =>
-        new(CommandStatus.Ok, TransactionReply.Of(new WriteResult(outcome, Version: default, Node: "", reason)));
+    public override CommandResult Refuse(CommandFailure failure) =>
+        new(CommandStatus.Ok, TransactionReply.Of(new(failure.Outcome, Version: default, Node: "", failure.Reason)));
 
     /// <inheritdoc/>
     public override Command WithoutValues() =>

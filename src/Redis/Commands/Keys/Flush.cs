@@ -1,6 +1,7 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Commands.Collections;
+using Diststore.Redis.Resp;
 
 namespace Diststore.Redis.Commands.Keys;
 
@@ -27,6 +28,8 @@ internal sealed record Flush([property: Id(0)] int? Database, [property: Id(1)] 
 
     /// <summary>Returns the command that completes the flush with this reply; null if it is complete.</summary>
     public static ContinueFlush? Read(byte[] reply) => reply is [] ? null : new(BitConverter.ToInt64(reply));
+
+    public override CommandResult Refuse(CommandFailure failure) => Errors.Of(failure);
 
     public override byte[] Evaluate(KeySpace keys)
     {

@@ -1,10 +1,11 @@
 using System.Text;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
 using Microsoft.Extensions.Logging;
 
-namespace Diststore.Core.Model.Commands;
+namespace Diststore.Core.Evaluation;
 
 /// <summary>
 /// Runs each command so that it fails alone: if its evaluation throws, it changes nothing, and the exception becomes
@@ -75,16 +76,8 @@ public sealed partial class CommandRunner(ICommandEngine? engine, ILogger log)
 
     private static CommandResult ResultAt(WorkLimitException limit, Command command, CommandLimits limits)
     {
-        string setting = limit.Kind switch
-        {
-            LimitKind.Time when limits.IsLarge => " (Redis:MaxCommandTime)",
-            LimitKind.Bytes when limits.IsLarge => " (Redis:MaxCommandBytes)",
-            _ => "",
-        };
-        return command.Refuse(WriteOutcome.TooLarge, limit.Message + setting) with
-        {
-            IsOverLimit = limit.Kind != LimitKind.Fixed,
-        };
+        var failure = new CommandFailure(WriteOutcome.TooLarge, limit.Message, limits.IsLarge ? limit.Kind : null);
+        return command.Refuse(failure) with { IsOverLimit = limit.Kind != LimitKind.Fixed };
     }
 
     private CommandResult ResultOf(Exception exception, Command command, CommandLimits limits) =>
@@ -92,9 +85,11 @@ public sealed partial class CommandRunner(ICommandEngine? engine, ILogger log)
         {
             TooCostlyException => new CommandResult(CommandStatus.TooCostly, Reply: null),
             MustWaitException => new CommandResult(CommandStatus.MustWait, Encoding.UTF8.GetBytes(exception.Message)),
-            WorkLimitException { Kind: LimitKind.Disk } => command.Refuse(WriteOutcome.OverQuota, exception.Message),
+            WorkLimitException { Kind: LimitKind.Disk } => command.Refuse(
+                new(WriteOutcome.OverQuota, exception.Message)
+            ),
             WorkLimitException limit => ResultAt(limit, command, limits),
-            _ => command.Refuse(WriteOutcome.EvaluationFailed, Report(exception)),
+            _ => command.Refuse(new(WriteOutcome.EvaluationFailed, Report(exception))),
         };
 
     [LoggerMessage(68, LogLevel.Error, "A command has failed because of an internal error: {Trace}")]
