@@ -51,7 +51,7 @@ internal sealed class TemporaryNode : IAsyncDisposable
     /// <summary>The node's access token.</summary>
     public string Token { get; } = RandomNumberGenerator.GetHexString(SecretLength);
 
-    /// <summary>Builds the node's store from a backup of the named cluster, without the expired keys.</summary>
+    /// <summary>Builds the node's store from a backup of the named cluster, without expired and flushed keys.</summary>
     /// <exception cref="CommandFailedException">The room is too small.</exception>
     /// <exception cref="StoreOpenException">The backup is damaged, or of another cluster.</exception>
     public void Restore(
@@ -69,6 +69,7 @@ internal sealed class TemporaryNode : IAsyncDisposable
             TimeProvider = TimeProvider.System,
         };
         long neededBytes = 0;
+        var live = new LiveEntries(now);
         RocksStore.Restore(new BufferedStream(backup), options, cluster, Keeps);
         if (neededBytes > roomBytes)
         {
@@ -83,14 +84,13 @@ internal sealed class TemporaryNode : IAsyncDisposable
         bool Keeps(Entry entry)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            bool isData = !SystemKeys.IsSystem(entry.Key) || SystemKeys.IsPage(entry.Key);
-            if (!isData || entry.Value is null || entry.HasExpired(now))
+            if (!live.Includes(entry))
             {
                 return false;
             }
 
             // A key has up to three rows, and a compaction can double them. Beyond the room, this only counts.
-            neededBytes += 2L * (entry.Value.Length + (3 * (entry.Key.Length + RowOverheadBytes)));
+            neededBytes += 2L * (entry.Value!.Length + (3 * (entry.Key.Length + RowOverheadBytes)));
             return neededBytes <= roomBytes;
         }
     }
