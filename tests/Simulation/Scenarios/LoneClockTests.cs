@@ -95,6 +95,20 @@ public sealed class LoneClockTests
         Assert.Equal(WriteOutcome.Replaced, TakeLock().Outcome);
     }
 
+    [Fact]
+    public void A_confirmation_does_not_count_for_a_later_start()
+    {
+        Restart(clockError: -TwoHours);
+        Confirm(TrueTime - TwoHours);
+        Lone.JumpWallClock(TwoHours);
+        Assert.True(Put("corrected", timeToLive: null).IsAcknowledged);
+
+        Restart(clockError: -TwoHours);
+
+        Assert.NotNull(Lone.Configuration!.Settings.ConfirmedTime);
+        Assert.Equal(WriteOutcome.Unavailable, TakeLock().Outcome);
+    }
+
     private void WriteWithClockAhead()
     {
         Lone.JumpWallClock(TwoHours);

@@ -20,6 +20,9 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
     // same moment. Afterwards only the writes with an expiry wait.
     private static readonly TimeSpan MaxFirstWait = TimeSpan.FromSeconds(5);
 
+    // A confirmation counts only for the start during which it is given. A machine can boot with the same wrong time again.
+    private readonly DateTimeOffset? _formerConfirmation = context.ClusterSettings.ConfirmedTime;
+
     private bool _hasReportedDoubt;
     private bool _followsOwnClock; // true while this is the only node, once it has trusted its clock
     private bool _doubtsOnlyItself; // true if its own clock has left the time open, and no other one has answered
@@ -111,7 +114,8 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
     {
         DateTimeOffset known = new[] { context.State.LastTime, context.UtcNow }.Max()!.Value;
         var clock = new LoneClock(context.Time.GetUtcNow(), known);
-        _followsOwnClock |= clock.IsTrusted(context.ClusterSettings.ConfirmedTime);
+        DateTimeOffset? confirmed = context.ClusterSettings.ConfirmedTime;
+        _followsOwnClock |= clock.IsTrusted(confirmed == _formerConfirmation ? null : confirmed);
         if (_followsOwnClock)
         {
             context.Clock.UseWallClock();

@@ -25,8 +25,8 @@ public sealed record MastersOptions
     public bool AllowOneDisk { get; set; }
 
     /// <summary>
-    /// If a lone node starts with its clock behind its stored time, writes with an expiry wait. They go on if the clock
-    /// is within an hour of this time. The setting has no effect afterwards, so you need not remove it.
+    /// If a lone node starts with its clock behind its stored time, writes with an expiry wait. They go on if you then
+    /// set this to the present time. It has no effect on later starts, so you need not remove it.
     /// </summary>
     /// <value>a time such as 2030-01-31T12:00:00Z; empty for none</value>
     public string ConfirmedTime { get; set; } = "";
