@@ -72,7 +72,6 @@ public sealed class ReserveTests : IAsyncLifetime
     [Theory]
     [InlineData("EXPIRE a 1000")]
     [InlineData("GETEX a EX 1000")]
-    [InlineData("RENAME a c")]
     [InlineData("EVAL redis.call('expire','a',1000) 0")]
     public async Task On_a_full_disk_a_command_that_rewrites_a_long_value_waits(string command)
     {
@@ -126,6 +125,28 @@ public sealed class ReserveTests : IAsyncLifetime
             [":1", "1", "2", LongElement, $"[long {LongElement}]", "[[stream [[1-1 [field value]]]]]", ":1"],
             replies
         );
+    }
+
+    [Theory]
+    [InlineData("LMOVE long active LEFT RIGHT")]
+    [InlineData("BLPOP long 1")]
+    public async Task A_worker_gets_a_job_that_takes_more_than_a_fifth_of_a_full_disk(string command)
+    {
+        SetDisk(DiskSpace.Full, freeBytes: 8 * LongElement.Length);
+
+        Assert.Contains(LongElement, await _client.AskAsync(command), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_page_of_deletes_takes_no_more_room_than_its_pause_pays_for()
+    {
+        await _client.SendAsync(Enumerable.Range(0, 100).Select(static i => $"SET key{i}{new string('k', 8000)} 1"));
+        SetDisk(DiskSpace.Low, freeBytes: 10 * MiB);
+        long before = _server.Stored.State.KeyCounts.KeysOf(0);
+
+        await _server.Node.WriteAsync(CommandRequest.Of(new DeletePage(new(["key"], SparedKeys.None), Limit: 100)));
+
+        Assert.InRange(before - _server.Stored.State.KeyCounts.KeysOf(0), 1, 30);
     }
 
     [Theory]

@@ -42,19 +42,24 @@ public sealed record DiskRoom(DiskSpace Space, long Bytes, bool HasDebt = false,
     /// <param name="storedBefore">The bytes of values that the earlier commands of the batch store.</param>
     /// <param name="bytes">The bytes of values that this command stores.</param>
     /// <param name="growth">The bytes that it adds to the data. They are negative if it shrinks the data.</param>
+    /// <param name="freed">The bytes that it removes from some keys, even if it adds them to others.</param>
     /// <exception cref="WorkLimitException">Waiting for a compaction would not help.</exception>
     /// <exception cref="MustWaitException">A later batch may have room.</exception>
-    public void Require(Command command, long storedBefore, long bytes, long growth)
+    public void Require(Command command, long storedBefore, long bytes, long growth, long freed = 0)
     {
+        // A pop or a move stores its element twice: in the reply, and in an unacked pop or the other list. Workers must
+        // get past a long job, so they may use the margin of the room.
+        bool takesElements = freed > 0 && bytes <= MinBatchBytes + (2 * freed);
+        long maxBytes = takesElements ? Math.Max(MaxCommandBytes, (long)(Bytes * 5.0 / 3)) : MaxCommandBytes;
         long maxGrowth = command.Cost == CostClass.Script ? MaxGrowthOfScriptsWhileFull : MaxGrowthWhileFull;
-        if (bytes > MaxCommandBytes || (growth > 0 && GrowthWhileFull >= maxGrowth))
+        if (bytes > maxBytes || (growth > 0 && GrowthWhileFull >= maxGrowth))
         {
             throw new WorkLimitException(RefusalText.DiskLow, LimitKind.Disk);
         }
 
-        // Debt ends by itself, so it may also delay a command that frees far less than it stores.
-        bool shrinks = growth < 0 && (!HasDebt || bytes <= MinBatchBytes - (2 * growth));
-        if (!shrinks && storedBefore + bytes > MaxBatchBytes)
+        // Debt ends by itself, so it may delay all that do not really free space. A full disk may stay full.
+        bool goesFirst = HasDebt ? takesElements && growth < -(freed / 2) : takesElements || growth < 0;
+        if (!goesFirst && storedBefore + bytes > MaxBatchBytes)
         {
             throw new MustWaitException(RefusalText.DiskLow);
         }

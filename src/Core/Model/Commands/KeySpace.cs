@@ -107,7 +107,7 @@ public sealed class KeySpace
     /// <summary>True while the current command has written no more than <see cref="DiskRoom.Bytes"/>.</summary>
     public bool FitsOnDisk => _writtenBytes <= Room.Bytes;
 
-    /// <summary>The bytes of the values that the batch stores so far, with the replies in its records.</summary>
+    /// <summary>The bytes of the keys and values that the batch stores so far, with the replies in its records.</summary>
     public long StoredBytes { get; private set; }
 
     /// <summary>True if writes that store more must be refused.</summary>
@@ -263,7 +263,10 @@ public sealed class KeySpace
     {
         CountWork(CheapWork + 1); // a scan can wait for the disk, so it is never cheap
         DateTimeOffset? notExpiredAt = includesExpired || SystemKeys.IsSystem(prefix) ? null : Now;
-        var scan = new HeaderScan(prefix, after, maxKeys, Command.MaxBytes, notExpiredAt);
+
+        // The keys of a page may all get tombstones, and those must not take more than the pause after them pays for.
+        int maxBytes = (int)Math.Min(Command.MaxBytes, Room.BatchBytes);
+        var scan = new HeaderScan(prefix, after, maxKeys, maxBytes, notExpiredAt);
         HeaderPage page = Clock.WaitForDisk(() => Store!.ScanHeaders(scan), isCounted: true);
         page = includesExpired ? page : Flushes.Hide(page);
         HashSet<string> known = [.. KnownKeysFrom(prefix, after).TakeWhile(IsBeforeEnd).Where(IsAfterStart)];
@@ -559,7 +562,9 @@ public sealed class KeySpace
         if (!Room.IsAmpleFor(StoredBytes))
         {
             long before = savepoint.Counters.StoredBytes;
-            Room.Require(command, before, StoredBytes - before, savepoint.PreviousChanges.Sum(GrowthOf));
+            long[] growths = [.. savepoint.PreviousChanges.Select(GrowthOf)];
+            long freed = -growths.Where(static growth => growth < 0).Sum();
+            Room.Require(command, before, StoredBytes - before, growths.Sum(), freed);
         }
     }
 
@@ -651,7 +656,8 @@ public sealed class KeySpace
         KeyState former = previous.Value?.State ?? Stored.GetValueOrDefault(previous.Key);
         return SizeOf(_changed[previous.Key].State) - SizeOf(former);
 
-        static long SizeOf(KeyState state) => state.Live is { } live ? Entry.SizeOfKey(live.Key) + live.ValueBytes : 0;
+        // A tombstone keeps its key.
+        static long SizeOf(KeyState state) => (state.Header?.Key.Length ?? 0) + (state.Live?.ValueBytes + 1 ?? 0);
     }
 
     private KeyState Bury(string key, string? writer)
@@ -724,7 +730,7 @@ public sealed class KeySpace
         int bytes = keyBytes + entry.ValueBytes;
         int overwrittenBytes = wasChanged ? keyBytes + former.State.Header!.ValueBytes : 0;
         UsedBytes += bytes - overwrittenBytes + (overwrittenBytes / CopyCostDivisor);
-        StoredBytes += entry.ValueBytes - (wasChanged ? former.State.Header!.ValueBytes : 0);
+        StoredBytes += entry.ValueBytes + (wasChanged ? -former.State.Header!.ValueBytes : entry.Key.Length);
         bool wasChangedByThisCommand = wasChanged && former.CommandNumber == _commandNumber;
         AddWrite(wasChangedByThisCommand ? bytes - overwrittenBytes : bytes);
         if (_changed.Count - _changedBeforeCommand > Limits.WrittenEntries)
