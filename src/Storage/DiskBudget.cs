@@ -75,6 +75,13 @@ internal sealed class DiskBudget(long diskBytes, long blockCacheBytes)
         return freeBytes < needs.ReserveBytes ? DiskSpace.Low : DiskSpace.Enough;
     }
 
+    /// <summary>
+    /// Returns whether the free space is nearer to <see cref="DiskSpace.Full"/> than to the reserve. With long keys, a
+    /// later compaction would lack room, because it rewrites their index in one step.
+    /// </summary>
+    public bool IsTight(long freeBytes, DiskNeeds needs) =>
+        Rate(freeBytes - Math.Max(0, needs.ReserveBytes - freeBytes), needs) == DiskSpace.Full;
+
     private long ShareOfDisk(int divisor) => Math.Max(diskBytes, MinDiskBytes) / divisor;
 }
 

@@ -24,5 +24,7 @@ public sealed class DiskBudgetTests
         Assert.Equal(DiskSpace.Low, budget.Rate((reserve * MiB) - 1, needs));
         Assert.Equal(DiskSpace.Low, budget.Rate(reserve * MiB, budget.NeedsOf(tables * MiB, keyBytes: 1)));
         Assert.Equal(DiskSpace.Full, budget.Rate(budget.LogBytes, needs));
+        Assert.False(budget.IsTight(reserve * MiB, needs));
+        Assert.True(budget.IsTight(reserve * MiB, budget.NeedsOf(tables * MiB, keyBytes: reserve * MiB)));
     }
 }

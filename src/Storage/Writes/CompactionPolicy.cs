@@ -14,16 +14,16 @@ internal sealed class CompactionPolicy
 
     private const long MinFreedBytesOfLargeDisk = 64 << 20;
 
-    // The first compaction can miss values that were replaced while it ran. If the disk is full after the second too,
+    // The first compaction can miss values that were replaced while it ran. If the disk is tight after the second too,
     // the files have grown for another reason.
-    private const int MaxCompactionsWhileFull = 2;
+    private const int MaxCompactionsWhileTight = 2;
 
     private readonly DiskBudget _budget;
     private readonly Lock _lock = new(); // guards the fields below
     private long _peakBytes; // the most live bytes since a compaction last became due
     private long _liveBytes;
     private long _leastExcessBytes; // of the table files over the live bytes; no compaction is expected to free these
-    private int _compactionsWhileFull; // since the disk became full
+    private int _compactionsWhileTight; // since the disk became tight
     private long? _dueSince;
 
     /// <summary>
@@ -120,22 +120,22 @@ internal sealed class CompactionPolicy
     }
 
     /// <summary>
-    /// Makes a compaction due if the disk is full, and the table files have grown more than the data. Changes of long
-    /// values wait on a full disk, and would wait for good for the space of the copies that they have replaced.
+    /// Makes a compaction due if the disk <see cref="DiskBudget.IsTight"/>, and the table files have grown more than the
+    /// data. Changes of long values wait on a full disk, and would wait for good for the space of the replaced copies.
     /// </summary>
-    public void OnMeasured(long tableBytes, DiskSpace space, long sequence)
+    public void OnMeasured(long tableBytes, bool isTight, long sequence)
     {
         lock (_lock)
         {
             long excessBytes = tableBytes - _liveBytes;
-            bool isInVain = space == DiskSpace.Full && _compactionsWhileFull >= MaxCompactionsWhileFull;
+            bool isInVain = isTight && _compactionsWhileTight >= MaxCompactionsWhileTight;
             _leastExcessBytes = isInVain ? excessBytes : Math.Min(_leastExcessBytes, excessBytes);
-            if (isInVain || space != DiskSpace.Full)
+            if (isInVain || !isTight)
             {
-                _compactionsWhileFull = 0;
+                _compactionsWhileTight = 0;
             }
 
-            if (space == DiskSpace.Full && excessBytes - _leastExcessBytes >= _budget.WriteBufferBytes / 2)
+            if (isTight && excessBytes - _leastExcessBytes >= _budget.WriteBufferBytes / 2)
             {
                 _dueSince ??= sequence;
             }
@@ -163,7 +163,7 @@ internal sealed class CompactionPolicy
 
         lock (_lock)
         {
-            _compactionsWhileFull++;
+            _compactionsWhileTight++;
 
             // If the live bytes have halved again meanwhile, the next compaction stays due.
             if (_dueSince == dueSince)

@@ -58,7 +58,9 @@ internal sealed partial class Compactor : IDisposable
             {
                 // The last reading can be from the middle of a compaction.
                 DiskSpace space = _freeSpace.RecentSpace == DiskSpace.Enough ? DiskSpace.Enough : _freeSpace.Measure();
-                _policy.OnMeasured(_freeSpace.RecentNeeds.FileBytes, space, _rocksDb.Sequence);
+                DiskNeeds needs = _freeSpace.RecentNeeds;
+                bool isTight = _freeSpace.RecentFreeBytes is { } free && _rocksDb.Budget.IsTight(free, needs);
+                _policy.OnMeasured(needs.FileBytes, isTight, _rocksDb.Sequence);
                 if (space != DiskSpace.Enough)
                 {
                     _policy.OnDiskLow(_rocksDb.Sequence);

@@ -128,11 +128,12 @@ public sealed class ReserveTests : IAsyncLifetime
     }
 
     [Theory]
-    [InlineData("LMOVE long active LEFT RIGHT")]
-    [InlineData("BLPOP long 1")]
-    public async Task A_worker_gets_a_job_that_takes_more_than_a_fifth_of_a_full_disk(string command)
+    [InlineData("LMOVE long active LEFT RIGHT", 8)]
+    [InlineData("BLPOP long 1", 8)]
+    [InlineData("BLMOVE long active LEFT RIGHT 1", 12)]
+    public async Task A_worker_gets_a_job_that_takes_more_than_a_fifth_of_a_full_disk(string command, int freeElements)
     {
-        SetDisk(DiskSpace.Full, freeBytes: 8 * LongElement.Length);
+        SetDisk(DiskSpace.Full, freeBytes: freeElements * LongElement.Length);
 
         Assert.Contains(LongElement, await _client.AskAsync(command), StringComparison.Ordinal);
     }

@@ -43,20 +43,20 @@ public sealed class CompactionPolicyTests
     }
 
     [Theory]
-    [InlineData(1000, DiskSpace.Full, 2)]
-    [InlineData(1000, DiskSpace.Low, 0)]
-    [InlineData(1040, DiskSpace.Full, 0)]
-    public void Only_on_a_full_disk_do_replaced_values_cause_compactions(long live, DiskSpace space, int expected)
+    [InlineData(1000, true, 2)]
+    [InlineData(1000, false, 0)]
+    [InlineData(1040, true, 0)]
+    public void Only_on_a_tight_disk_do_replaced_values_cause_compactions(long live, bool isTight, int expected)
     {
         var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1, LargeDisk);
         policy.OnWritten(1000 * MiB, sequence: 2);
-        policy.OnMeasured(600 * MiB, DiskSpace.Enough, sequence: 2); // the values are compressed
+        policy.OnMeasured(600 * MiB, isTight: false, sequence: 2); // the values are compressed
         policy.OnWritten(live * MiB, sequence: 3);
 
         int compactions = 0;
         for (int check = 0; check < 10; check++)
         {
-            policy.OnMeasured(640 * MiB, space, sequence: 3); // no compaction frees anything
+            policy.OnMeasured(640 * MiB, isTight, sequence: 3); // no compaction frees anything
             compactions += policy.TryStart(static () => null) ? 1 : 0;
         }
 

@@ -47,9 +47,9 @@ public sealed record DiskRoom(DiskSpace Space, long Bytes, bool HasDebt = false,
     /// <exception cref="MustWaitException">A later batch may have room.</exception>
     public void Require(Command command, long storedBefore, long bytes, long growth, long freed = 0)
     {
-        // A pop or a move stores its element twice: in the reply, and in an unacked pop or the other list. Workers must
-        // get past a long job, so they may use the margin of the room.
-        bool takesElements = freed > 0 && bytes <= MinBatchBytes + (2 * freed);
+        // A pop or a move stores its element again in the reply, an unacked pop and the other list. Workers must get
+        // past a long job, so they may use the margin of the room.
+        bool takesElements = freed > 0 && bytes <= MinBatchBytes + (4 * freed);
         long maxBytes = takesElements ? Math.Max(MaxCommandBytes, (long)(Bytes * 5.0 / 3)) : MaxCommandBytes;
         long maxGrowth = command.Cost == CostClass.Script ? MaxGrowthOfScriptsWhileFull : MaxGrowthWhileFull;
         if (bytes > maxBytes || (growth > 0 && GrowthWhileFull >= maxGrowth))

@@ -166,7 +166,7 @@ public sealed class WritePacingTests
     [InlineData(DiskSpace.Enough, 10, null, 0)]
     [InlineData(DiskSpace.Enough, 3000, null, 3000 * 30)]
     [InlineData(DiskSpace.Low, 1, null, 30)]
-    [InlineData(DiskSpace.Full, 2, 100_000, 2 * 100_030)]
+    [InlineData(DiskSpace.Full, 2, 100_000, 2 * 100_090)]
     public void Above_the_reserve_only_many_tombstones_use_the_disk(DiskSpace space, int count, int? value, int bytes)
     {
         var entry = new Entry("äöü", value is { } length ? new byte[length] : null, default, new LogPosition(1, 1));

@@ -13,6 +13,9 @@ internal static class DiskUse
     // The bytes of an entry's row besides its key and its value.
     private const int RowBytes = 24;
 
+    // The indexes repeat each key. The reserve has room for those rows of tombstones, so they do not count.
+    private const int RowsPerKey = 3;
+
     /// <summary>
     /// Returns the share of the room that a batch uses. Below the reserve, each entry counts with its whole value, even
     /// if the log has only a patch, because a fold stores the value again. Above it, only many tombstones count. They
@@ -31,7 +34,8 @@ internal static class DiskUse
         {
             if (countsAll || entry.IsTombstone)
             {
-                bytes += RowBytes + Encoding.UTF8.GetByteCount(entry.Key) + entry.ValueBytes;
+                int rows = entry.IsTombstone ? 1 : RowsPerKey;
+                bytes += (rows * (RowBytes + Encoding.UTF8.GetByteCount(entry.Key))) + entry.ValueBytes;
             }
         }
 
