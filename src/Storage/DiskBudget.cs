@@ -53,7 +53,8 @@ internal sealed class DiskBudget(long diskBytes, long blockCacheBytes)
     /// <param name="tableBytes">The size of the store's table files.</param>
     /// <param name="keyBytes">
     /// The size of an index of the live keys. Deleting them adds such an index, that of their tombstones. So a store of
-    /// short values grows by its deletes. It needs as much again until a compaction has dropped the old rows.
+    /// short values grows by its deletes. It needs as much again until a compaction has dropped the old rows. An
+    /// expiry, which a key can still get below the reserve, adds a third index.
     /// </param>
     public DiskNeeds NeedsOf(long tableBytes, long keyBytes)
     {
@@ -61,7 +62,7 @@ internal sealed class DiskBudget(long diskBytes, long blockCacheBytes)
         long maxReserveBytes = ShareOfDisk(8);
         long reserveBytes = Math.Min(maxReserveBytes, tableBytes + (2 * LogAndFlushBytes) + WriteBehindBytes);
         reserveBytes = Math.Max(reserveBytes, Math.Min(MinReserveBytes, ShareOfDisk(4)));
-        return new DiskNeeds(tableBytes, reserveBytes + (2 * keyBytes), maxReserveBytes);
+        return new DiskNeeds(tableBytes, reserveBytes + (3 * keyBytes), maxReserveBytes);
     }
 
     /// <summary>Rates the free space of the disk.</summary>

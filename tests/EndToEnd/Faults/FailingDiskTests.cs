@@ -188,6 +188,26 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         Assert.DoesNotContain(cluster.Nodes, static node => node.HasLogged("No space left"));
     }
 
+    [Fact, Trait("Category", "nightly")]
+    public async Task The_reserve_has_room_for_the_expiries_of_long_keys_and_for_their_flush()
+    {
+        using SmallDisk disk = SmallDisk.Mount("256m");
+        int port = Ports.Free(1, [IPAddress.Any])[0];
+        await using ProcessCluster cluster = await StartAsync(1, [disk], $"Redis:Port={port}");
+        using Wire client = await ConnectToCacheAsync(cluster, port);
+        client.Timeout = TimeSpan.FromMinutes(4);
+        for (int i = 0; i < 110; i++)
+        {
+            Assert.Equal("+OK", await client.AskAsync($"SET value{i} {RandomNumberGenerator.GetHexString(1 << 20)}"));
+        }
+
+        List<string> keys = await FillCacheAsync(client, valueBytes: 1, keyBytes: 8000);
+
+        Assert.Equal([":1"], (await client.SendAsync(keys.Select(static key => $"EXPIRE {key} 9000"))).Distinct());
+        Assert.Equal(["+OK", ":0"], await client.SendAsync("FLUSHDB", "DBSIZE"));
+        Assert.False(cluster[1].HasLogged("No space left"), cluster.Tails());
+    }
+
     [Fact, Trait("Category", "long")]
     public async Task A_primary_whose_fsync_fails_gives_up_its_role_never_acknowledges_and_is_back_once_its_disk_is_well()
     {
