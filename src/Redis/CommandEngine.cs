@@ -66,8 +66,9 @@ public sealed partial class CommandEngine(int pageBytes = Collection.DefaultPage
         };
 
     /// <summary>
-    /// Evaluates a queued command of a transaction or a <c>redis.call</c>, and appends its reply. If it fails, only this
-    /// command is rolled back, and its reply is the error. Limits and failures of the store pass through as exceptions.
+    /// Evaluates a queued command of a transaction or a <c>redis.call</c>, and appends its reply. If it fails, only
+    /// this command is rolled back, and its reply is the error. Limits and failures of the store pass through as
+    /// exceptions.
     /// <paramref name="isQuotaEnforced"/> is false after a script's first write, because the script must then complete.
     /// </summary>
     internal void ExecuteNested(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)

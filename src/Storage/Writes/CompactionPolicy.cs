@@ -120,8 +120,9 @@ internal sealed class CompactionPolicy
     }
 
     /// <summary>
-    /// Makes a compaction due if the disk <see cref="DiskBudget.IsTight"/>, and the table files have grown more than the
-    /// data. Changes of long values wait on a full disk, and would wait for good for the space of the replaced copies.
+    /// Makes a compaction due if the disk <see cref="DiskBudget.IsTight"/>, and the table files have grown more than
+    /// the data. Changes of long values wait on a full disk, and would wait for good for the space of the replaced
+    /// copies.
     /// </summary>
     public void OnMeasured(long tableBytes, bool isTight, long sequence)
     {

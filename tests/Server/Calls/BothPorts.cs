@@ -6,7 +6,9 @@ using Microsoft.AspNetCore.Builder;
 
 namespace Diststore.Server.Tests.Calls;
 
-/// <summary>A node in memory with large commands and a history of <c>config/</c>, and a client of each protocol.</summary>
+/// <summary>
+/// A node in memory with large commands and a history of <c>config/</c>, and a client of each protocol.
+/// </summary>
 internal sealed class BothPorts(RedisTestServer server, WebApplication app, Wire redis) : IAsyncDisposable
 {
     public RedisTestServer Server => server;

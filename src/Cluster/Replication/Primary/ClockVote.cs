@@ -20,7 +20,8 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
     // same moment. Afterwards only the writes with an expiry wait.
     private static readonly TimeSpan MaxFirstWait = TimeSpan.FromSeconds(5);
 
-    // A confirmation counts only for the start during which it is given. A machine can boot with the same wrong time again.
+    // A confirmation counts only for the start during which it is given. A machine can boot with the same wrong time
+    // again.
     private readonly DateTimeOffset? _formerConfirmation = context.ClusterSettings.ConfirmedTime;
 
     private bool _hasReportedDoubt;

@@ -27,9 +27,9 @@ public sealed record CommandLimits(
 )
 {
     /// <summary>
-    /// The free disk space that a master needs for each written byte. A batch lies in the redo log, in RocksDB's log and
-    /// in a table file, and a fold can store it as pending too. Up to four times its size was measured, and the fifth
-    /// part is a margin.
+    /// The free disk space that a master needs for each written byte. A batch lies in the redo log, in RocksDB's log
+    /// and in a table file, and a fold can store it as pending too. Up to four times its size was measured, and the
+    /// fifth part is a margin.
     /// </summary>
     public const int DiskBytesPerWrittenByte = 5;
 

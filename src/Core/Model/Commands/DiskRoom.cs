@@ -25,14 +25,17 @@ public sealed record DiskRoom(DiskSpace Space, long Bytes, bool HasDebt = false,
     public static DiskRoom Unlimited { get; } = new(DiskSpace.Enough, long.MaxValue);
 
     /// <summary>
-    /// The bytes of values after which no further command joins a batch. The free space is measured late, so the batches
-    /// under way must be a small part of it. Otherwise they would take the room that a compaction needs.
+    /// The bytes of values after which no further command joins a batch. The free space is measured late, so the
+    /// batches under way must be a small part of it. Otherwise they would take the room that a compaction needs.
     /// </summary>
     public long BatchBytes => Math.Clamp(Bytes / 10, MinBatchBytes, MaxBatchBytes);
 
     private long MaxBatchBytes => HasDebt || Space == DiskSpace.Full ? MinBatchBytes : MaxCommandBytes;
 
     private long MaxCommandBytes => Math.Max(Bytes, MinBatchBytes);
+
+    // A third of the free space.
+    private long MaxBytesOfPop => Math.Max((long)(Bytes / 3.0 * CommandLimits.DiskBytesPerWrittenByte), MinBatchBytes);
 
     /// <summary>Returns whether a batch may store so many bytes of values, whatever its commands do.</summary>
     public bool IsAmpleFor(long bytes) => Space != DiskSpace.Full && bytes <= MaxBatchBytes;
@@ -50,7 +53,7 @@ public sealed record DiskRoom(DiskSpace Space, long Bytes, bool HasDebt = false,
         // A pop or a move stores its element again in the reply, an unacked pop and the other list. Workers must get
         // past a long job, so they may use the margin of the room.
         bool takesElements = freed > 0 && bytes <= MinBatchBytes + (4 * freed);
-        long maxBytes = takesElements ? Math.Max(MaxCommandBytes, (long)(Bytes * 5.0 / 3)) : MaxCommandBytes;
+        long maxBytes = takesElements ? MaxBytesOfPop : MaxCommandBytes;
         long maxGrowth = command.Cost == CostClass.Script ? MaxGrowthOfScriptsWhileFull : MaxGrowthWhileFull;
         if (bytes > maxBytes || (growth > 0 && GrowthWhileFull >= maxGrowth))
         {

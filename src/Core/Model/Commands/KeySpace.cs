@@ -107,7 +107,9 @@ public sealed class KeySpace
     /// <summary>True while the current command has written no more than <see cref="DiskRoom.Bytes"/>.</summary>
     public bool FitsOnDisk => _writtenBytes <= Room.Bytes;
 
-    /// <summary>The bytes of the keys and values that the batch stores so far, with the replies in its records.</summary>
+    /// <summary>
+    /// The bytes of the keys and values that the batch stores so far, with the replies in its records.
+    /// </summary>
     public long StoredBytes { get; private set; }
 
     /// <summary>True if writes that store more must be refused.</summary>

@@ -15,7 +15,9 @@ namespace Diststore.Core.Model.Views;
 /// <param name="IsBeingRepaired">
 /// True if the store of <paramref name="Missing"/> is damaged, so that the nodes try to repair it.
 /// </param>
-/// <param name="Longer">The node outside the in-sync set that has the longest log, if that is longer than this one.</param>
+/// <param name="Longer">
+/// The node outside the in-sync set that has the longest log, if that is longer than this one.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.olderstore")]
 public sealed record OlderStore(
     [property: Id(0)] string Name,
@@ -40,7 +42,8 @@ public sealed record OlderStore(
         if (Longer is not null)
         {
             string first = Missing is null ? "" : $"start {Missing}, which may have the rest, or ";
-            return $"{Longer} has later writes, so {first}run 'diststore force-election {Longer}', which shows any loss";
+            string command = $"diststore force-election {Longer}";
+            return $"{Longer} has later writes, so {first}run '{command}', which shows any loss";
         }
 
         string remedy = Missing is null ? "restore a backup" : $"start {Missing}, which may have the rest";

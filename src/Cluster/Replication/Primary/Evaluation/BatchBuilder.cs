@@ -117,8 +117,8 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
             request.IdempotencyToken?.Attempt == Attempt.Fence ? [] : evaluator.Evaluate(request, this);
 
         // A repeated request needs a record even if it wrote nothing, so that an earlier attempt cannot run later. So
-        // does a slow one: its answer may come too late, and its sender would begin it anew each time. But a transaction
-        // that must wait will come again with its client's key.
+        // does a slow one: its answer may come too late, and its sender would begin it anew each time. But a
+        // transaction that must wait will come again with its client's key.
         byte[]? fingerprint = request.IdempotencyToken?.Fingerprint;
         bool mustWait = fingerprint is not null && pipelines is [{ Results: [] }];
         bool isSlow = write.RecordKey is not null && evaluator.HasTakenLong;

@@ -20,7 +20,9 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, Tr
     /// Returns the result of the command. All that can exceed a limit precedes the first write, because a write that
     /// has its version cannot be rolled back.
     /// </summary>
-    /// <exception cref="MustWaitException">It needs the cluster's time, which is not known, or room on a disk.</exception>
+    /// <exception cref="MustWaitException">
+    /// It needs the cluster's time, which is not known, or room on a disk.
+    /// </exception>
     public CommandResult Evaluate()
     {
         // Expired keys get their tombstones even if the transaction is refused.

@@ -121,7 +121,9 @@ internal sealed class WritePacing
     /// <summary>Notes that a <see cref="PacingStep.Wait"/> has lasted its whole time.</summary>
     public void OnWaitedInFull(TimeSpan now) => EndReservation(now);
 
-    /// <summary>Returns the next pause in which nothing may begin; null if those after the last batch are over.</summary>
+    /// <summary>
+    /// Returns the next pause in which nothing may begin; null if those after the last batch are over.
+    /// </summary>
     public PacingStep.Wait? NextHold(TimeSpan now)
     {
         if (_reservedFor is not null)
